@@ -6,7 +6,7 @@ use std::{
 };
 
 use stead_model::GuestLimits;
-use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::{filter::Targets, fmt::MakeWriter, layer::SubscriberExt};
 
 use crate::fixture::{TestGuest, event, limits, load_faulty};
 
@@ -36,19 +36,17 @@ impl<'a> MakeWriter<'a> for LogBuffer {
 /// Runs `act` and returns the log lines of guests, as JSON.
 fn guest_log(act: impl FnOnce()) -> Vec<String> {
     let buffer = LogBuffer::default();
+    // wasmtime also logs each call between host and guest. To format those lines would take most of
+    // the time that a guest has.
     let subscriber = tracing_subscriber::fmt()
         .json()
         .with_max_level(tracing::Level::TRACE)
         .with_writer(buffer.clone())
-        .finish();
+        .finish()
+        .with(Targets::new().with_target("stead::guest", tracing::Level::TRACE));
     tracing::subscriber::with_default(subscriber, act);
     let bytes = buffer.0.lock().expect("nobody panicked").clone();
-    String::from_utf8(bytes)
-        .expect("a text")
-        .lines()
-        .filter(|line| line.contains("\"target\":\"stead::guest\""))
-        .map(str::to_owned)
-        .collect()
+    String::from_utf8(bytes).expect("a text").lines().map(str::to_owned).collect()
 }
 
 fn count(lines: &[String], words: &str) -> usize {
