@@ -46,6 +46,14 @@ const RUNNING_AGAIN: u8 = 3;
 /// Panicked: never queued again.
 const PANICKED: u8 = 4;
 
+/// Whether queueing a task wakes an idle worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Wake {
+    /// The calling worker takes the next task itself. If it woke another one, a busy task would move from core to core.
+    None,
+    IdleWorker,
+}
+
 struct Slot<T> {
     state: AtomicU8,
     task: T,
@@ -60,6 +68,8 @@ struct Ready {
     turns: Vec<(WorkerId, Instant)>,
     /// The number of workers, without standby workers.
     workers: usize,
+    /// How many of them wait for a task.
+    idle_workers: usize,
     /// A standby worker waits until a turn takes too long.
     is_watched: bool,
     is_stopping: bool,
@@ -155,7 +165,7 @@ impl<T: Task> RunQueue<T> {
             _ => None,
         };
         if slot.state.fetch_update(Ordering::AcqRel, Ordering::Acquire, next) == Ok(IDLE) {
-            self.push(index);
+            self.push(index, Wake::IdleWorker);
         }
     }
 
@@ -166,7 +176,7 @@ impl<T: Task> RunQueue<T> {
         let Some(slot) = self.0.slots.get(index) else { return };
         let idle = slot.state.compare_exchange(IDLE, RUNNING, Ordering::AcqRel, Ordering::Acquire);
         if idle.is_ok() {
-            self.run_turn(index, slot, short_turn);
+            self.run_turn(index, slot, short_turn, Wake::IdleWorker);
         } else {
             self.schedule(index);
         }
@@ -181,12 +191,11 @@ impl<T: Task> RunQueue<T> {
         self.ready().workers = threads;
         let mut workers = Workers { queue: self.clone(), threads: Vec::new() };
         for number in 0..threads + STANDBY_WORKERS {
-            let (queue, worker) = (self.clone(), WorkerId(number));
-            let next = if number < threads { Self::wait_for_next } else { Self::wait_as_standby };
+            let (queue, worker, is_standby) = (self.clone(), WorkerId(number), number >= threads);
             let thread = thread::Builder::new()
                 .name(format!("stead-worker-{number}"))
                 .stack_size(stack_bytes)
-                .spawn(move || queue.work(worker, next))?;
+                .spawn(move || queue.work(worker, is_standby))?;
             workers.threads.push(thread);
         }
         Ok(workers)
@@ -200,7 +209,7 @@ impl<T: Task> RunQueue<T> {
     #[cfg(feature = "simulation")]
     pub fn run_next(&self) -> bool {
         let Some(index) = self.ready().tasks.pop_front() else { return false };
-        match self.run_queued(index) {
+        match self.run_queued(index, Wake::IdleWorker) {
             Some(message) if message != INJECTED_PANIC => panic!("{message}"),
             _ => true,
         }
@@ -215,16 +224,23 @@ impl<T: Task> RunQueue<T> {
         slot.task.panicked(INJECTED_PANIC);
     }
 
-    fn work(&self, worker: WorkerId, next: fn(&Self, WorkerId) -> Option<usize>) {
-        while let Some(index) = next(self, worker) {
-            self.run_queued(index);
+    fn work(&self, worker: WorkerId, is_standby: bool) {
+        if is_standby {
+            // Another worker may have to continue the task, because this one returns to standby.
+            while let Some(index) = self.wait_as_standby(worker) {
+                self.run_queued(index, Wake::IdleWorker);
+            }
+        } else {
+            while let Some(index) = self.wait_for_next(worker) {
+                self.run_queued(index, Wake::None);
+            }
         }
     }
 
-    fn run_queued(&self, index: usize) -> Option<String> {
+    fn run_queued(&self, index: usize, wake: Wake) -> Option<String> {
         let slot = self.0.slots.get(index)?;
         slot.state.store(RUNNING, Ordering::Release);
-        self.run_turn(index, slot, T::run)
+        self.run_turn(index, slot, T::run, wake)
     }
 
     /// Runs a turn of a task whose state is `RUNNING`. If the turn panics, returns the message, and
@@ -234,10 +250,11 @@ impl<T: Task> RunQueue<T> {
         index: usize,
         slot: &Slot<T>,
         turn: impl FnOnce(&T) -> bool,
+        wake: Wake,
     ) -> Option<String> {
         match std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| turn(&slot.task))) {
             Ok(has_more) => {
-                self.finish_turn(index, slot, has_more);
+                self.finish_turn(index, slot, has_more, wake);
                 None
             }
             Err(panic) => {
@@ -249,7 +266,7 @@ impl<T: Task> RunQueue<T> {
         }
     }
 
-    fn finish_turn(&self, index: usize, slot: &Slot<T>, has_more: bool) {
+    fn finish_turn(&self, index: usize, slot: &Slot<T>, has_more: bool, wake: Wake) {
         let is_idle = !has_more
             && slot
                 .state
@@ -257,16 +274,20 @@ impl<T: Task> RunQueue<T> {
                 .is_ok();
         if !is_idle {
             slot.state.store(QUEUED, Ordering::Release);
-            self.push(index);
+            self.push(index, wake);
         }
     }
 
-    fn push(&self, index: usize) {
+    fn push(&self, index: usize, wake: Wake) {
         let mut ready = self.ready();
         ready.tasks.push_back(index);
         let needs_watch = ready.needs_watch();
+        let needs_worker = wake == Wake::IdleWorker && ready.idle_workers > 0;
         drop(ready);
-        self.0.wake.notify_one();
+        // Without a waiting thread, this would still be a system call.
+        if needs_worker {
+            self.0.wake.notify_one();
+        }
         if needs_watch {
             self.0.wake_standby.notify_one();
         }
@@ -287,7 +308,9 @@ impl<T: Task> RunQueue<T> {
             if ready.is_stopping {
                 return None;
             }
+            ready.idle_workers += 1;
             ready = self.0.wake.wait(ready).unwrap_or_else(PoisonError::into_inner);
+            ready.idle_workers -= 1;
         }
     }
 
