@@ -3,7 +3,7 @@
 use std::num::NonZeroU16;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use crate::{Address, PartitionId};
 
@@ -63,14 +63,31 @@ impl PartitionCount {
     /// *slot*. Each partition has a contiguous range of slots, so that it can be split later.
     #[must_use]
     pub fn partition_of(self, address: &Address) -> PartitionId {
-        let mut hasher = Xxh3::new();
-        hasher.update(address.entity_type.as_str().as_bytes());
-        hasher.update(&[0]);
-        hasher.update(address.id.as_str().as_bytes());
-        let slot = hasher.digest() >> (u64::BITS - SLOT_BITS);
+        let slot = address_hash(address) >> (u64::BITS - SLOT_BITS);
         let partition = (slot * u64::from(self.get())) >> SLOT_BITS;
         PartitionId(u16::try_from(partition).expect("it is below the count"))
     }
+}
+
+/// XXH3 of `type`, a zero byte and `id`.
+fn address_hash(address: &Address) -> u64 {
+    let (entity_type, id) =
+        (address.entity_type.as_str().as_bytes(), address.id.as_str().as_bytes());
+    // Each request needs the hash several times. For short texts, the streaming hasher takes most of its time to
+    // initialise its state.
+    let mut text = [0; 128];
+    let length = entity_type.len() + 1 + id.len();
+    if let Some(text) = text.get_mut(..length) {
+        let (front, back) = text.split_at_mut(entity_type.len() + 1);
+        front.iter_mut().zip(entity_type).for_each(|(to, from)| *to = *from);
+        back.copy_from_slice(id);
+        return xxh3_64(text);
+    }
+    let mut hasher = Xxh3::new();
+    hasher.update(entity_type);
+    hasher.update(&[0]);
+    hasher.update(id);
+    hasher.digest()
 }
 
 impl Default for PartitionCount {
@@ -113,6 +130,15 @@ mod tests {
     }
 
     const GOLDEN: [u16; 4] = [15, 61, 31, 31];
+
+    #[test]
+    fn hash_of_short_and_long_addresses_is_that_of_their_text() {
+        for length in [1, 121, 122, 123, 124, 512] {
+            let id = "i".repeat(length);
+            let address = format!("cart/{id}").parse().expect("an address");
+            assert_eq!(address_hash(&address), xxh3_64(format!("cart\0{id}").as_bytes()));
+        }
+    }
 
     #[test]
     fn entities_spread_evenly_over_partitions() {

@@ -93,7 +93,17 @@ impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Caller(key) => f.write_str(key),
-            Self::Generated(id) => write!(f, "{}{id:032x}", Self::GENERATED_PREFIX),
+            Self::Generated(id) => {
+                // Each response has such an id, and formatting the number takes several times as long.
+                let mut text = [0; Self::GENERATED_PREFIX.len() + 32];
+                let (prefix, digits) = text.split_at_mut(Self::GENERATED_PREFIX.len());
+                prefix.copy_from_slice(Self::GENERATED_PREFIX.as_bytes());
+                for (index, digit) in digits.iter_mut().rev().enumerate() {
+                    let value = (id >> (4 * index)) as u8 & 15;
+                    *digit = if value < 10 { b'0' + value } else { b'a' + value - 10 };
+                }
+                f.write_str(std::str::from_utf8(&text).map_err(|_| fmt::Error)?)
+            }
             Self::Message(MessageId { stream, effect }) => {
                 let kind = if stream.is_response { "response" } else { "message" };
                 write!(f, "{kind}-{}-{effect}", stream.partition)
@@ -146,6 +156,8 @@ mod tests {
         let newer = RequestId::generate(TimestampMs(1_001), 0);
         assert!(older < newer);
         assert_eq!(RequestId::parse(&older.to_string()), Ok(older));
+        let id = RequestId::Generated(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
+        assert_eq!(id.to_string(), "stead-0123456789abcdef0011223344556677");
     }
 
     #[test]
