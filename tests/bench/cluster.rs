@@ -10,7 +10,7 @@ use stead_tests::{cluster::Cluster, node::Node};
 use crate::{
     Extent,
     memory::resident_bytes,
-    report::{Figure, median, range},
+    report::{Figure, MIB, median, range},
     stead_bench::{deploy_recorder, number, record, start_node},
 };
 
@@ -19,7 +19,6 @@ const NODES: usize = 3;
 /// a minute.
 const SETTLE_TIME: Duration = Duration::from_secs(40);
 const IDLE_TIME: Duration = Duration::from_secs(20);
-const MIB: f64 = (1_u64 << 20) as f64;
 
 /// The cost of an idle cluster, and its throughput and latency under load.
 pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {

@@ -6,6 +6,8 @@
 //! its reference run alternately, in short slices. A ratio is the median of the slices' ratios.
 
 mod cluster;
+mod costs;
+mod live_queries;
 mod looping_guest;
 mod memory;
 mod message_latency;
@@ -15,6 +17,7 @@ mod recovery;
 mod replay;
 mod report;
 mod stead_bench;
+mod subscriptions;
 mod throughput;
 mod timers;
 mod views;
@@ -37,7 +40,7 @@ pub struct Extent {
 const FULL: Extent = Extent { slices: 9, slice_s: 3, many: 1_000_000 };
 const QUICK: Extent = Extent { slices: 3, slice_s: 1, many: 50_000 };
 
-const NAMES: [&str; 12] = [
+const NAMES: [&str; 14] = [
     "one-client",
     "many-clients",
     "hot-entity",
@@ -45,7 +48,9 @@ const NAMES: [&str; 12] = [
     "messages",
     "paused-receiver",
     "timers",
+    "subscriptions",
     "views",
+    "live-queries",
     "replay",
     "memory",
     "recovery",
@@ -83,7 +88,9 @@ async fn measure(name: &str, directory: &Path, extent: Extent) -> Vec<Figure> {
         "messages" => messages::measure(directory, extent).await,
         "paused-receiver" => paused_receiver::measure(directory, extent).await,
         "timers" => timers::measure(directory, extent).await,
+        "subscriptions" => subscriptions::measure(directory, extent).await,
         "views" => views::measure(directory, extent).await,
+        "live-queries" => live_queries::measure(directory, extent).await,
         "replay" => replay::measure(directory, extent).await,
         "memory" => memory::measure(directory, extent).await,
         "recovery" => recovery::measure(directory, extent).await,

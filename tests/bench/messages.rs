@@ -10,8 +10,8 @@ use stead_tests::{cluster::Cluster, node::Node};
 
 use crate::{
     Extent,
-    message_latency::{latencies, quantiles},
-    report::{Figure, median, range},
+    message_latency::latencies,
+    report::{Figure, median, quantiles, range},
     stead_bench::{deploy_recorder, number, record, send, start_node},
 };
 
@@ -47,7 +47,7 @@ async fn latency(node: &Node, directory: &Path) -> Figure {
         let of_sender = latencies(node, &format!("recorder/one-{nth}")).await;
         found.extend(of_sender.into_iter().map(|(_, latency)| latency));
     }
-    let mean = found.iter().sum::<u64>() as f64 / found.len() as f64;
+    let mean = found.iter().sum::<Duration>().as_secs_f64() * 1e3 / found.len() as f64;
     let bare = directory.to_string_lossy();
     let arguments = ["--clients", "1", "--duration", "1s", "--baseline-fsync", &bare];
     let result = record(node, &arguments).await;

@@ -17,8 +17,8 @@ use tokio::sync::watch;
 use crate::{
     Extent,
     memory::resident_bytes,
-    message_latency::{latencies, quantiles, receiver},
-    report::Figure,
+    message_latency::{latencies, receiver},
+    report::{Figure, quantiles},
     stead_bench::{deploy_recorder, now_ms},
 };
 

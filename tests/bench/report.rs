@@ -1,5 +1,10 @@
 //! The table of results.
 
+use std::time::Duration;
+
+/// The bytes of a mebibyte.
+pub const MIB: f64 = (1 << 20) as f64;
+
 /// A row of the table.
 #[derive(Debug)]
 pub struct Figure {
@@ -77,4 +82,26 @@ pub fn range(numbers: &[f64]) -> String {
     let least = numbers.iter().copied().fold(f64::INFINITY, f64::min);
     let greatest = numbers.iter().copied().fold(0.0, f64::max);
     format!("{least:.2} to {greatest:.2}")
+}
+
+/// A quantile of sorted durations.
+///
+/// # Panics
+/// If there are none.
+pub fn quantile(sorted: &[Duration], percent: usize) -> Duration {
+    sorted[(sorted.len() - 1) * percent / 100]
+}
+
+/// Sorts durations, and returns their quantiles as text.
+///
+/// # Panics
+/// If there are none.
+pub fn quantiles(durations: &mut [Duration]) -> String {
+    durations.sort_unstable();
+    let [p50, p99, max] = [50, 99, 100].map(|percent| {
+        let milliseconds = quantile(durations, percent).as_secs_f64() * 1e3;
+        let decimals = usize::from(milliseconds < 10.0);
+        format!("{milliseconds:.decimals$} ms")
+    });
+    format!("p50 {p50}, p99 {p99}, at most {max}")
 }

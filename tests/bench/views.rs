@@ -7,12 +7,13 @@ use std::{
 
 use http::Method;
 use serde_json::{Value, json};
-use stead_tests::{node::Node, recorder};
+use stead_tests::{environment, node::Node, recorder};
 
 use crate::{
-    Extent,
-    report::{Figure, median, range},
-    stead_bench::{deploy_recorder, number, record, start_node},
+    Extent, costs,
+    memory::resident_bytes,
+    report::{Figure, MIB, quantile, quantiles},
+    stead_bench::{number, record, start_node},
 };
 
 /// Counts the events of each entity.
@@ -23,33 +24,67 @@ const COUNTS: &str = "
     -- query: of(entity text)
     select count from counts where entity = :entity;
 ";
-/// How many nodes with different numbers of views take turns.
-const VIEWS: [usize; 3] = [0, 1, 10];
 /// How often the lag is measured.
 const SAMPLES: usize = 300;
-const LOAD: [&str; 6] = ["--clients", "256", "--entities", "10000", "--warmup", "500ms"];
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// A new view over many events, the lag, and the rate of commands beside views.
+/// A new view over many events, another one that replaces it, the lag, and the rate of commands beside views.
 pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     let node = start_node(&directory.join("built"), &[]).await;
     let entities = recorder::entities("", 100);
+    let events = environment::number("STEAD_BENCH_EVENTS", extent.many);
     for entity in &entities {
-        recorder::fill(&node, entity, extent.many / entities.len() as u64, false).await;
+        recorder::fill(&node, entity, events / entities.len() as u64, false).await;
     }
+    let before = resident_bytes(node.pid());
     let start = Instant::now();
-    deploy(&node, "counts").await;
-    wait_until_read(&node, 1, extent.many).await;
-    let rate = extent.many as f64 / start.elapsed().as_secs_f64();
+    deploy(&node, "counts", COUNTS).await;
+    wait_until_read(&node, 1, events).await;
+    let seconds = start.elapsed().as_secs_f64();
     let built = Figure::new(
-        format!("a new view of {} events", extent.many),
-        format!("{:.1} s: {rate:.0} events a second", start.elapsed().as_secs_f64()),
-    );
+        format!("a new view of {events} events"),
+        format!("{seconds:.1} s: {:.0} events a second", events as f64 / seconds),
+    )
+    .reference(format!(
+        "the node's memory: {:.0} MiB before, {:.0} MiB afterwards",
+        before / MIB,
+        resident_bytes(node.pid()) / MIB
+    ));
+    let replaced = replace(&node, events).await;
     let lag = lag(&node, extent).await;
     drop(node);
-    let mut figures = vec![built, lag];
-    figures.extend(costs(directory, extent).await);
+    let mut figures = vec![built, replaced, lag];
+    let deploy_nth =
+        async |node: &Node, nth: usize| deploy(node, &format!("counts-{nth}"), COUNTS).await;
+    let is_idle = async |node: &Node, count: usize| {
+        wait_until_read(node, count, node.status().await.events).await;
+    };
+    let what = "views of all events";
+    figures.extend(costs::measure(directory, extent, what, deploy_nth, is_idle).await);
     figures
+}
+
+/// Queries of a view while a changed one is built that replaces it.
+async fn replace(node: &Node, events: u64) -> Figure {
+    let changed = COUNTS.replace("select count from", "select count, 2 as version from");
+    deploy(node, "counts", &changed).await;
+    let start = Instant::now();
+    let mut latencies: Vec<Duration> = Vec::new();
+    loop {
+        let sent = Instant::now();
+        let rows = node.get_json("/views/counts/of?entity=7").await;
+        latencies.push(sent.elapsed());
+        assert_eq!(rows[0]["count"], events / 100, "the old view answers completely: {rows}");
+        if rows[0]["version"] == 2 {
+            break;
+        }
+        tokio::time::sleep(POLL_INTERVAL * 10).await;
+    }
+    let seconds = start.elapsed().as_secs_f64();
+    Figure::new(
+        format!("queries while a changed view is built in {seconds:.1} s"),
+        quantiles(&mut latencies),
+    )
 }
 
 /// The time from the response to a command until the view has its event, while other clients use about
@@ -73,54 +108,16 @@ async fn lag(node: &Node, extent: Extent) -> Figure {
         }
     };
     let (result, ()) = tokio::join!(record(node, &arguments), probes);
-    lags.sort_unstable();
-    let quantile = |percent: usize| lags[(lags.len() - 1) * percent / 100].as_secs_f64() * 1e3;
-    let p99 = quantile(99);
-    Figure::new(
-        "a view behind its journal",
-        format!("p50 {:.1} ms, p99 {p99:.1} ms, at most {:.1} ms", quantile(50), quantile(100)),
-    )
-    .reference(format!("beside {:.0} commands a second", number(&result, "/bench/per-second")))
-    .budget("p99 ≤ 50 ms", p99 <= 50.0)
+    let text = quantiles(&mut lags);
+    let is_met = quantile(&lags, 99) <= Duration::from_millis(50);
+    Figure::new("a view behind its journal", text)
+        .reference(format!("beside {:.0} commands a second", number(&result, "/bench/per-second")))
+        .budget("p99 ≤ 50 ms", is_met)
 }
 
-/// The rate of commands on nodes without, with one and with ten views.
-async fn costs(directory: &Path, extent: Extent) -> Vec<Figure> {
-    let mut nodes = Vec::new();
-    for count in VIEWS {
-        let node = Node::start(&directory.join(format!("views-{count}")), &[]).await;
-        deploy_recorder(&node).await;
-        for nth in 0..count {
-            deploy(&node, &format!("counts-{nth}")).await;
-        }
-        nodes.push(node);
-    }
-    let seconds = format!("{}s", extent.slice_s);
-    let arguments = [&LOAD[..], &["--duration", &seconds]].concat();
-    let mut rates = VIEWS.map(|_| Vec::new());
-    for _ in 0..extent.slices {
-        for ((node, count), rates) in nodes.iter().zip(VIEWS).zip(&mut rates) {
-            rates.push(number(&record(node, &arguments).await, "/bench/per-second"));
-            // The next node gets the whole machine.
-            wait_until_read(node, count, node.status().await.events).await;
-        }
-    }
-    let [without, with @ ..] = &rates;
-    let figures = with.iter().zip(&VIEWS[1..]).map(|(with, count)| {
-        let ratios: Vec<f64> =
-            with.iter().zip(without).map(|(with, without)| with / without).collect();
-        Figure::new(
-            format!("commands beside {count} views of all events"),
-            format!("{:.0} a second: {:.2} × ({})", median(with), median(&ratios), range(&ratios)),
-        )
-        .reference(format!("without views, {:.0} a second", median(without)))
-    });
-    figures.collect()
-}
-
-async fn deploy(node: &Node, view: &str) {
+async fn deploy(node: &Node, view: &str, sql: &str) {
     let path = format!("/views/{view}");
-    let response = node.client.send(Method::PUT, node.admin, &path, &[], COUNTS).await;
+    let response = node.client.send(Method::PUT, node.admin, &path, &[], sql.to_owned()).await;
     let response = response.expect("a response");
     assert_eq!(response.status, 200, "{}", response.text());
 }

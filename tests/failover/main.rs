@@ -19,6 +19,9 @@
 //! callers wait without a fault. `replay` measures how much of the pause is the replay of an
 //! entity's events.
 //!
+//! Each line also has the longest `fdatasync` and the longest delay of a thread's wake-up, both measured by this program
+//! while the callers waited.
+//!
 //! Each caller waits 5 ms between its commands, which keeps two cores busy. With
 //! `STEAD_CALLER_PAUSE_MS=25` they are idle more than half of the time.
 
@@ -35,6 +38,7 @@ use stead_tests::{
     cluster_status::{own_node, split_partitions},
     environment,
     load::{Load, LoadOptions, OnFailure, Servers},
+    machine_delays::{DelayKind, MachineDelays},
     network::{LinkFault, Network},
     recorder,
 };
@@ -103,6 +107,8 @@ async fn measure(kinds: &[Fault], count: usize) {
     let servers = Servers::new(cluster.ingresses());
     let load = Load::start(&servers, one_caller_each(entities.values().cloned()), &mut random);
 
+    let delays = MachineDelays::start(directory.path()).expect("a file for measurements");
+
     let mut pauses: BTreeMap<Fault, Pauses> = BTreeMap::new();
     for (round, fault) in faults.iter().enumerate() {
         let node = random.below(NODES as u64) as usize;
@@ -134,14 +140,18 @@ async fn measure(kinds: &[Fault], count: usize) {
             Fault::Freeze => cluster.node(node).signal("CONT"),
             Fault::Isolate => cluster.network().heal(node),
         }
+        let delay = |kind| delays.longest(kind, start, end_of_failover);
         println!(
-            "{:2} {:17} {} partitions, longest pause {:.1?}, later {:.1?}; stable after {:.1?}",
+            "{:2} {:17} {} partitions, longest pause {:.1?}, later {:.1?}; stable after {:.1?}; \
+             longest delays by the machine: fdatasync {:.0?}, wake-up {:.0?}",
             round + 1,
             fault.name(),
             found.len(),
             found.iter().max().copied().unwrap_or_default(),
             later,
             cluster.wait_stable().await,
+            delay(DelayKind::Sync),
+            delay(DelayKind::Sleep),
         );
         let pauses = pauses.entry(*fault).or_default();
         pauses.failover.extend(found);

@@ -210,6 +210,11 @@ struct HttpRequestsGuide;
 
 /// Compiles the examples of a guide.
 #[cfg(doctest)]
+#[doc = include_str!("../../../docs/subscriptions.md")]
+struct SubscriptionsGuide;
+
+/// Compiles the examples of a guide.
+#[cfg(doctest)]
 #[doc = include_str!("../../../docs/workflows.md")]
 struct WorkflowsGuide;
 

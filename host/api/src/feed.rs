@@ -18,6 +18,8 @@ pub struct FeedQuery {
     pub types: BTreeSet<EntityType>,
     /// The most events to return.
     pub count_max: u64,
+    /// About the most bytes of events to return. Nodes have a limit of their own.
+    pub bytes_max: u64,
     /// How long to wait for an event if there is none.
     pub wait_ms: u64,
     /// Whether the leader has to respond, after a quorum has confirmed it. Other replicas may lack the latest

@@ -41,7 +41,9 @@ pub use cluster_status::{
 pub use deployments::{ComponentInfo, DeployError, DeployedType, VersionInfo};
 pub use feed::{FeedEvent, FeedPage, FeedQuery};
 pub use history::{EntitySnapshot, EventPage, StoredEvent};
-pub use status::{DeadLetter, EntityStatus, EntityTimer, NodeCounters, NodeStatus};
+pub use status::{
+    DeadLetter, EntityStatus, EntityTimer, NodeCounters, NodeStatus, SubscriptionStatus,
+};
 pub use traces::{Cause, PendingRequest, SenderKind, TracedCommand};
 pub use views::{LiveQuery, LiveRows, ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus};
 
@@ -156,6 +158,9 @@ pub trait Service: Send + Sync + 'static {
 
     /// Returns at most `count_max` dead letters of all partitions.
     fn dead_letters(&self, count_max: usize) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>>;
+
+    /// Returns how far the subscriptions of deployed types have read the events of each partition.
+    fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>>;
 
     /// Drops a dead letter that an entity sent, or sends it again. Returns whether it exists.
     fn resolve_dead_letter(

@@ -1,7 +1,7 @@
 //! The status of an entity and of a node.
 
 use serde::{Deserialize, Serialize};
-use stead_model::{SequenceNumber, TimestampMs};
+use stead_model::{EntityType, SequenceNumber, TimestampMs};
 
 /// The status of an entity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +107,26 @@ pub struct DeadLetter {
     pub since: TimestampMs,
     /// The last error.
     pub reason: String,
+}
+
+/// How far a subscription or webhook has read the events of one partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct SubscriptionStatus {
+    /// The type whose manifest declares it, and its name, as in `customer/orders`.
+    pub subscription: String,
+    /// The type whose events are sent.
+    pub source: EntityType,
+    /// The type whose entities get them, or the URL of a webhook.
+    pub receiver: String,
+    /// Whether no further events are sent at present.
+    pub is_paused: bool,
+    /// The partition.
+    pub partition: u16,
+    /// How many events were read from the feed, and not yet accepted by their receivers.
+    pub unaccepted: u64,
+    /// When the first event was recorded that isn't sent yet. `None` if all are sent.
+    pub unsent_since: Option<TimestampMs>,
 }
 
 /// A timer of an entity.

@@ -17,7 +17,7 @@ pub struct ViewStatus {
     pub state: ViewState,
     /// The newer version that is being built, and will replace this one.
     pub next_version: Option<SequenceNumber>,
-    /// The names of the queries.
+    /// The queries, each with the parameters that its callers must give: `above?least=LEAST`.
     pub queries: Vec<String>,
     /// How many events the copy has applied.
     pub events: u64,

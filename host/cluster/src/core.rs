@@ -365,7 +365,7 @@ impl<G: ActorGuests> Core<G> {
     /// the address is known to be unreachable for this node's clients.
     #[must_use]
     pub fn other_leader(&self, address: &Address) -> Option<SocketAddr> {
-        self.status.liveness.client_address(self.router.leader(address)?)
+        self.status.liveness.client_address(self.router.other_leader(address)?)
     }
 
     /// Sends a request that reads something of an entity, or can be repeated.

@@ -6,7 +6,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use futures::FutureExt;
 use stead_api::{CallError, CommandReply};
 use stead_egress::{AttemptError, Egress};
-use stead_model::{Command, EntityType, Message};
+use stead_model::{Command, EntityType, Message, Rejection, SubscriptionId};
 use stead_node::{
     ActorGuests, Delivery, HttpDelivery, Partitions, SendError, SendResult, TypeCatalog,
 };
@@ -79,17 +79,33 @@ impl EffectDelivery {
     }
 
     async fn send_http(&self, delivery: &HttpDelivery) -> SentResult {
-        let HttpDelivery { from, request, .. } = delivery;
+        let HttpDelivery { from, request, webhook, .. } = delivery;
         self.check_type(&from.entity_type)?;
         let Some(deployed) = self.catalog.deployed_type(&from.entity_type) else {
             return Err(SendError::Other(format!("the type of {from} was undeployed")));
         };
-        match self.egress.send(request, &deployed.manifest).await {
+        let mut request = request.clone();
+        if let Some(id) = webhook {
+            // The type may have been deployed again since the event was read.
+            match deployed.manifest.webhook(id) {
+                Some(webhook) if webhook.paused => {
+                    return Err(SendError::Other("the webhook is paused".into()));
+                }
+                Some(webhook) => webhook.update_request(&mut request),
+                None => return Ok(Message::encode_result(&Err(removed_webhook(id)))),
+            }
+        }
+        match self.egress.send(&request, &deployed.manifest).await {
             Ok(result) => Ok(Message::encode_result(&result)),
             Err(error @ AttemptError::Failed(_)) => Err(SendError::Receiver(error.to_string())),
             Err(error @ AttemptError::Busy) => Err(SendError::Other(error.to_string())),
         }
     }
+}
+
+fn removed_webhook(id: &SubscriptionId) -> Rejection {
+    let (code, message) = ("webhook-removed".into(), format!("the webhook {id} was removed"));
+    Rejection { status: 410, code, message, details: None }
 }
 
 fn result_of(reply: Result<CommandReply, CallError>) -> SentResult {

@@ -1,10 +1,10 @@
 //! Serves entity requests on the node that leads the entity's partition.
 
-use std::{ops::RangeInclusive, time::Duration};
+use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use stead_api::{
-    CallError, CommandReply, DeadLetter, DeferredCommand, EntitySnapshot, EntityStatus,
-    EntityTimer, EventPage, FeedPage, FeedQuery, TracedCommand,
+    CallError, CommandReply, DeadLetter, DeferredCommand, DeployedType, EntitySnapshot,
+    EntityStatus, EntityTimer, EventPage, FeedPage, FeedQuery, SubscriptionStatus, TracedCommand,
 };
 use stead_consensus::Consensus;
 use stead_model::{
@@ -100,6 +100,21 @@ impl<G: ActorGuests> EntityServer<G> {
     ) -> Result<Vec<DeadLetter>, CallError> {
         self.confirm_leaderships(&partitions).await?;
         self.partitions.dead_letters(partitions, count_max).await
+    }
+
+    /// How far the subscriptions and webhooks of `types` have read the events of some partitions.
+    pub async fn subscriptions(
+        &self,
+        partitions: Vec<PartitionId>,
+        types: &[Arc<DeployedType>],
+    ) -> Result<Vec<SubscriptionStatus>, CallError> {
+        let subscriptions: Vec<_> =
+            types.iter().flat_map(|deployed| deployed.manifest.event_consumers()).collect();
+        if subscriptions.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.confirm_leaderships(&partitions).await?;
+        self.partitions.subscriptions(partitions, subscriptions).await
     }
 
     pub async fn resolve_dead_letter(

@@ -10,7 +10,8 @@ use std::{
 };
 
 use stead_api::{
-    CallError, CommandReply, DeadLetter, FeedPage, FeedQuery, PossibleRecord, TracedCommand,
+    CallError, CommandReply, DeadLetter, FeedPage, FeedQuery, PossibleRecord, SubscriptionStatus,
+    TracedCommand,
 };
 use stead_consensus::Consensus;
 use stead_model::{
@@ -100,10 +101,14 @@ impl Router {
         Self { leaders, count, rpc, last_attempt_seed, planted_bug }
     }
 
-    /// The node that leads an entity's partition, as far as this node knows.
+    /// The node that leads an entity's partition, if that is another node than this one.
     #[must_use]
-    pub fn leader(&self, address: &Address) -> Option<NodeId> {
-        self.leaders.leader(self.count.partition_of(address))
+    pub fn other_leader(&self, address: &Address) -> Option<NodeId> {
+        if !self.leaders.has_other_candidates() {
+            return None;
+        }
+        let leader = self.leaders.leader(self.count.partition_of(address));
+        leader.filter(|leader| *leader != self.rpc.own_id())
     }
 
     /// Sends a command. All attempts have the same request id.
@@ -213,6 +218,19 @@ impl Router {
         letters.sort_unstable_by_key(|letter| letter.since);
         letters.truncate(count_max);
         Ok(letters)
+    }
+
+    /// Returns how far subscriptions have read the events of each partition.
+    ///
+    /// # Errors
+    /// If a partition has no leader, or a leader doesn't respond.
+    pub async fn subscriptions(&self) -> Result<Vec<SubscriptionStatus>, CallError> {
+        let request = |partitions| Request::Subscriptions { partitions };
+        let mut subscriptions = self.list(request, expect_response!(Subscriptions)).await?;
+        subscriptions.sort_unstable_by(|a, b| {
+            (&a.subscription, a.partition).cmp(&(&b.subscription, b.partition))
+        });
+        Ok(subscriptions)
     }
 
     /// Sends one request to each node that leads partitions, and joins the responses.

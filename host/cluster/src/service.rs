@@ -13,8 +13,8 @@ use stead_api::{
     CallError, ClusterChangeError, ClusterStatus, CommandReply, ComponentInfo, DeadLetter,
     DeferredCommand, DeployError, DeployedType, DrainResponse, EntitySnapshot, EntityStatus,
     EntityTimer, EventPage, FeedPage, FeedQuery, LiveQuery, LiveRows, NodeCounters, NodeStatus,
-    QuorumRecoveryReport, QuorumRecoveryRequest, Service, TracedCommand, VersionInfo, ViewError,
-    ViewQuery, ViewStatus,
+    QuorumRecoveryReport, QuorumRecoveryRequest, Service, SubscriptionStatus, TracedCommand,
+    VersionInfo, ViewError, ViewQuery, ViewStatus,
 };
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, Manifest, NodeId, Query,
@@ -116,7 +116,7 @@ impl Service for Cluster {
     ) -> BoxFuture<'_, Result<Arc<DeployedType>, DeployError>> {
         Box::pin(async move {
             let entity_type = manifest.entity_type.clone();
-            self.change_type(TypeChange::Deploy { component, manifest }).await?;
+            self.change_type(TypeChange::Deploy { component, manifest: manifest.into() }).await?;
             self.deployed(&entity_type)
         })
     }
@@ -226,6 +226,10 @@ impl Service for Cluster {
 
     fn dead_letters(&self, count_max: usize) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
         Box::pin(self.0.core.router.dead_letters(count_max))
+    }
+
+    fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
+        Box::pin(self.0.core.router.subscriptions())
     }
 
     fn resolve_dead_letter(

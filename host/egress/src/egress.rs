@@ -5,7 +5,7 @@ use std::{
     net::IpAddr,
     path::PathBuf,
     sync::{Arc, OnceLock},
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 use bytes::Bytes;
@@ -26,12 +26,17 @@ use tokio::sync::Semaphore;
 use crate::{
     address_filter::{AddressFilter, ForbiddenAddress, NodeAddresses},
     circuit_breakers::CircuitBreakers,
+    signature::SigningKey,
 };
 
 /// The most memory for the responses that a node receives at the same time, in bytes.
 const RESPONSES_BYTES_MAX: usize = 256 << 20;
 /// The size of a response's head that an encoded response may have besides its body, in bytes.
 const HEAD_BYTES_MAX: usize = 64 << 10;
+
+/// How much of a body is received that nobody reads, and how long that may take.
+const IGNORED_BODY_BYTES_MAX: usize = 64 << 10;
+const IGNORED_BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What entities can reach, and the limits of an attempt.
 #[derive(Debug, Clone)]
@@ -159,6 +164,24 @@ impl Egress {
             // The body isn't reported: it could contain a secret.
             408 | 425 | 500 => return Err(Failure::OfRequest(format!("status {status}"))),
             429 | 502 | 503 | 504 => return Err(Failure::OfService(format!("status {status}"))),
+            400 | 410 | 413 | 422 if request.requires_success => {
+                let (code, message) = ("request-refused".into(), format!("status {status}"));
+                return Err(Failure::Final(Rejection {
+                    status: 502,
+                    code,
+                    message,
+                    details: None,
+                }));
+            }
+            200..300 if request.requires_success && request.respond_with.is_none() => {
+                // Nobody reads the body. A short one is received, so that the connection can be used again.
+                let body = Limited::new(body, IGNORED_BODY_BYTES_MAX).collect();
+                let _ = tokio::time::timeout(IGNORED_BODY_TIMEOUT, body).await;
+                return Ok(HttpRequest::encode_reply(status, &parts.headers, b""));
+            }
+            _ if request.requires_success && !parts.status.is_success() => {
+                return Err(Failure::OfRequest(format!("status {status}")));
+            }
             _ => {}
         }
         let bytes_max = options.response_bytes_max;
@@ -194,21 +217,34 @@ impl Egress {
             return Err(Failure::Final(refusal("secret-not-encrypted", reason.into())));
         }
         for (name, secret) in &request.secret_headers {
-            let host = request.host().to_ascii_lowercase();
-            let unusable =
-                |reason: &str| Failure::OfRequest(format!("the secret {secret} {reason}"));
-            let directory = options.secrets.as_ref();
-            let directory = directory.ok_or_else(|| unusable("is missing: set egress.secrets"))?;
-            let value = tokio::fs::read_to_string(directory.join(&host).join(&**secret)).await;
-            let value = value.map_err(|_| {
-                unusable(&format!("is not in the directory {host} of egress.secrets"))
-            })?;
-            let value = HeaderValue::from_str(value.trim_end());
-            let mut value = value.map_err(|_| unusable("is not the value of a header"))?;
+            let value = HeaderValue::from_str(self.secret(request, secret).await?.trim_end());
+            let mut value =
+                value.map_err(|_| unusable_secret(secret, "is not the value of a header"))?;
             value.set_sensitive(true);
             headers.insert(name, value);
         }
+        if let Some(secret) = &request.signing_secret {
+            let key = SigningKey::parse(&self.secret(request, secret).await?).ok_or_else(|| {
+                unusable_secret(secret, "is not `whsec_` and at least 24 bytes as base64")
+            })?;
+            let id = headers.get("idempotency-key").cloned();
+            let id = id.unwrap_or(HeaderValue::from_static(""));
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            key.sign(headers, &id, now.as_secs(), &request.body);
+        }
         Ok(sent)
+    }
+
+    /// Reads a secret for the host of a request.
+    async fn secret(&self, request: &HttpRequest, name: &str) -> Result<String, Failure> {
+        let directory = self.0.options.secrets.as_ref();
+        let directory =
+            directory.ok_or_else(|| unusable_secret(name, "is missing: set egress.secrets"))?;
+        let host = request.host().to_ascii_lowercase();
+        let value = tokio::fs::read_to_string(directory.join(&host).join(name)).await;
+        value.map_err(|_| {
+            unusable_secret(name, &format!("is not in the directory {host} of egress.secrets"))
+        })
     }
 }
 
@@ -244,6 +280,10 @@ fn new_client(filter: AddressFilter, timeout: Duration) -> Result<HttpClient, St
         .enable_http1()
         .wrap_connector(connector);
     Ok(Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector))
+}
+
+fn unusable_secret(name: &str, reason: &str) -> Failure {
+    Failure::OfRequest(format!("the secret {name} {reason}"))
 }
 
 fn refusal(code: &str, message: String) -> Rejection {

@@ -12,6 +12,7 @@
 mod address_filter;
 mod circuit_breakers;
 mod egress;
+mod signature;
 
 pub use address_filter::NodeAddresses;
 pub use egress::{AttemptError, Egress, EgressOptions};

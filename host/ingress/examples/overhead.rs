@@ -22,7 +22,7 @@ use futures::future::BoxFuture;
 use stead_api::{
     CallError, CommandReply, ComponentInfo, DeadLetter, DeferredCommand, DeployError, DeployedType,
     EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage, FeedQuery, NodeCounters,
-    NodeStatus, Service, TracedCommand, VersionInfo,
+    NodeStatus, Service, SubscriptionStatus, TracedCommand, VersionInfo,
 };
 use stead_ingress::{IngressOptions, listen, serve_ingress};
 use stead_model::{
@@ -309,6 +309,10 @@ impl Service for EchoService {
     }
 
     fn dead_letters(&self, _: usize) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
+        Box::pin(async move { unimplemented!("only commands are measured") })
+    }
+
+    fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
         Box::pin(async move { unimplemented!("only commands are measured") })
     }
 

@@ -26,9 +26,18 @@ pub fn is_accepted(headers: &HeaderMap) -> bool {
         .any(|media_type| media_type.trim().eq_ignore_ascii_case(MEDIA_TYPE))
 }
 
-/// Responds with events, until they end, a problem occurs, or the server stops. Each event is JSON in one line.
+/// An event for the client.
+#[derive(Debug, Default)]
+pub struct ServerSentEvent {
+    /// What the client sends in the header `Last-Event-ID` when it connects again.
+    pub id: Option<String>,
+    /// JSON in one line. Without it, the client only stores the id.
+    pub data: Option<Bytes>,
+}
+
+/// Responds with events, until they end, a problem occurs, or the server stops.
 pub fn response(
-    events: impl Stream<Item = Result<Bytes, Problem>> + Send + Unpin + 'static,
+    events: impl Stream<Item = Result<ServerSentEvent, Problem>> + Send + Unpin + 'static,
     phase: watch::Receiver<Phase>,
 ) -> Response<Body> {
     let parts = stream::unfold(Some((events, phase)), async |following| {
@@ -41,7 +50,12 @@ pub fn response(
             () = tokio::time::sleep(HEARTBEAT_INTERVAL) => None,
         };
         let (parts, is_end) = match event {
-            Some(Ok(json)) => (vec!["data: ".into(), json, "\n\n".into()], false),
+            Some(Ok(ServerSentEvent { id, data })) => {
+                let id = id.map(|id| Bytes::from(format!("id: {id}\n")));
+                let data = data.map(|json| [Bytes::from("data: "), json, "\n".into()]);
+                let lines = id.into_iter().chain(data.into_iter().flatten());
+                (lines.chain([Bytes::from("\n")]).collect(), false)
+            }
             Some(Err(problem)) => (
                 vec!["event: problem\ndata: ".into(), problem.to_json().into(), "\n\n".into()],
                 true,

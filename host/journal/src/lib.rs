@@ -31,7 +31,7 @@ pub use journal::{Journal, JournalStatus, LogState, PartitionLog, RecoveryReport
 pub use log::WriteCallback;
 pub use options::{JournalObserver, JournalOptions, PlantedBug};
 pub use store::{
-    AppliedMembership, CausingCommand, EntityRecord, FeedEvent, FeedFilter, FeedPage,
+    AppliedMembership, CausingCommand, EntityRecord, FeedEvent, FeedFilter, FeedLimits, FeedPage,
     ImportedStore, RecordedReply, StoreExport, StoreImport, StoreReader, StoreRow,
     StoredDeadLetter, StoredEffect, StoredEvent, StoredSnapshot, StoredTimer, TracedEffect,
     TracedOutcome,

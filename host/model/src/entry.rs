@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use crate::{
-    Address, Effect, EffectId, EntryId, Event, Lifecycle, LogIndex, MessageStream, PartitionId,
-    RequestDigest, RequestId, Sender, SequenceNumber, Term, TimestampMs, TraceContext, TypeVersion,
+    Address, Effect, EffectId, EntryId, Event, EventMessage, FeedPosition, Lifecycle, LogIndex,
+    MessageStream, PartitionId, RequestDigest, RequestId, Sender, SequenceNumber, SubscriptionId,
+    Term, TimestampMs, TraceContext, TypeVersion,
 };
 
 /// An entry of a partition's log: the batch of one engine turn, with outcomes of many entities.
@@ -78,6 +79,15 @@ pub enum Item {
     },
     /// An operator has cancelled a timer of an entity.
     CancelledTimer(Address, Box<str>),
+    /// A subscription has read a part of the partition's feed. The messages become effects of this entry.
+    SubscribedEvents {
+        /// The subscription.
+        subscription: SubscriptionId,
+        /// Where it continues reading.
+        position: FeedPosition,
+        /// The messages for the events before.
+        messages: Vec<EventMessage>,
+    },
 }
 
 /// The outcome of one command.
@@ -119,8 +129,7 @@ impl OutcomeItem {
     /// The trace context of the requests that the outcome's effects send.
     #[must_use]
     pub fn effect_trace(&self) -> TraceContext {
-        let trace = self.cause.trace_context(&self.address, &self.request_id);
-        trace.child(&self.address, &self.request_id)
+        self.cause.effect_trace(&self.address, &self.request_id)
     }
 }
 
@@ -146,6 +155,12 @@ impl Cause {
     #[must_use]
     pub fn trace_context(&self, address: &Address, request_id: &RequestId) -> TraceContext {
         self.trace.unwrap_or_else(|| TraceContext::start(address, request_id))
+    }
+
+    /// The trace context of the requests that the command sends.
+    #[must_use]
+    pub fn effect_trace(&self, address: &Address, request_id: &RequestId) -> TraceContext {
+        self.trace_context(address, request_id).child(address, request_id)
     }
 }
 

@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{EntryId, ids::parse_numbered_entry};
+use crate::{EntryId, LogIndex, Term, ids::parse_numbered_entry};
 
 /// Where to continue reading: after the first `number` events of a log entry. The default is the
 /// beginning.
@@ -16,6 +16,14 @@ pub struct FeedPosition {
     pub entry: EntryId,
     /// How many of the entry's events were read.
     pub number: u32,
+}
+
+impl FeedPosition {
+    /// Behind all events that a replica has when it is asked. The response has the actual position.
+    pub const END: Self = Self {
+        entry: EntryId { term: Term(u64::MAX), index: LogIndex(u64::MAX) },
+        number: u32::MAX,
+    };
 }
 
 impl fmt::Display for FeedPosition {
@@ -41,7 +49,6 @@ impl FromStr for FeedPosition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{LogIndex, Term};
 
     #[test]
     fn position_is_parsed_as_written() {

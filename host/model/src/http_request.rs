@@ -45,6 +45,10 @@ pub struct HttpRequest {
     pub body: Bytes,
     /// How long the request is repeated while it fails, in milliseconds.
     pub retry_ms: u64,
+    /// The name of the secret that signs the request.
+    pub signing_secret: Option<Box<str>>,
+    /// Whether the request is repeated until the status is 2xx, or the service refuses it for good.
+    pub requires_success: bool,
     /// The sender's command that gets the response, if the sender wants it.
     pub respond_with: Option<Arc<str>>,
     /// A JSON value of the sender that the response repeats.
@@ -65,6 +69,9 @@ struct HttpRequestBody<'a> {
     body: Option<&'a RawValue>,
     body_base64: Option<String>,
     retry_ms: Option<u64>,
+    sign_with: Option<String>,
+    #[serde(default)]
+    requires_success: bool,
     respond_with: Option<String>,
     #[serde(borrow)]
     context: Option<&'a RawValue>,
@@ -105,22 +112,21 @@ impl HttpRequest {
             headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         }
         let secrets = parsed.secret_headers.into_iter().map(|(name, secret)| {
-            if !is_secret_name(&secret) {
-                let reason = "the name of a secret has 1 to 128 letters, digits, `-`, `_` and `.`, \
-                              and doesn't start with `.`";
-                return Err(invalid("secret-headers", reason));
-            }
-            Ok((header_name("secret-headers", &name)?, secret.into()))
+            let secret = secret_name("secret-headers", secret)?;
+            Ok((header_name("secret-headers", &name)?, secret))
         });
+        let signing_secret = parsed.sign_with.map(|name| secret_name("sign-with", name));
         let respond_with =
             parsed.respond_with.map(|text| effect::command_name("respond-with", text));
         Ok(Self {
             method: method(parsed.method.as_deref().unwrap_or("GET"))?,
             url: url(&parsed.url)?,
             headers,
-            secret_headers: secrets.collect::<Result<_, _>>()?,
+            secret_headers: secrets.collect::<Result<_, EffectError>>()?,
             body: effect::argument(parsed.body, parsed.body_base64)?,
             retry_ms: parsed.retry_ms.unwrap_or(RETRY_MS).min(RETRY_MS_MAX),
+            signing_secret: signing_secret.transpose()?,
+            requires_success: parsed.requires_success,
             respond_with: respond_with.transpose()?,
             context: parsed.context.map(|json| json.get().into()),
         })
@@ -210,10 +216,16 @@ fn is_idempotency_key(header: &str) -> bool {
     header.eq_ignore_ascii_case(IDEMPOTENCY_KEY)
 }
 
-/// The name is also that of a file.
-fn is_secret_name(text: &str) -> bool {
+/// Checks the name of a secret, which is also that of a file.
+fn secret_name(field: &'static str, text: String) -> Result<Box<str>, EffectError> {
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
-    (1..=128).contains(&text.len()) && !text.starts_with('.') && text.bytes().all(is_plain)
+    let has_valid_length = (1..=128).contains(&text.len());
+    if has_valid_length && !text.starts_with('.') && text.bytes().all(is_plain) {
+        return Ok(text.into());
+    }
+    let reason = "the name of a secret has 1 to 128 letters, digits, `-`, `_` and `.`, and doesn't start \
+                  with `.`";
+    Err(invalid(field, reason))
 }
 
 fn invalid(field: &'static str, reason: impl Display) -> EffectError {

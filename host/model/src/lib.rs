@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod address;
+mod cloud_event;
 mod cron;
 mod description;
 mod effect;
@@ -25,11 +26,15 @@ mod partitioning;
 mod random;
 mod request;
 mod request_id;
+mod subscription;
 mod timer;
+mod timestamp;
 mod trace;
 mod view_name;
+mod webhook;
 
 pub use address::{Address, AddressError, ENTITY_ID_BYTES_MAX, EntityId, EntityType};
+pub use cloud_event::RecordedEvent;
 pub use cron::CronExpression;
 pub use description::{Description, DescriptionError, EventKind, Operation};
 pub use effect::{Effect, EffectError, EffectId, EffectIdError, MessageId, MessageStream};
@@ -52,6 +57,11 @@ pub use partitioning::{PartitionCount, PartitionCountError};
 pub use random::Random;
 pub use request::{Command, EntityRequest, Query, Sender};
 pub use request_id::{RequestDigest, RequestId, RequestIdError};
+pub use subscription::{
+    EventConsumer, EventMessage, SUBSCRIPTIONS_MAX, Subscription, SubscriptionId,
+};
 pub use timer::{Timer, TimerDue, TimerId, TimerSchedule};
+pub use timestamp::format_timestamp;
 pub use trace::{InvalidTraceId, SpanId, TraceContext, TraceId};
 pub use view_name::{ViewName, ViewNameError};
+pub use webhook::Webhook;

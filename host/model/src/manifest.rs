@@ -1,8 +1,13 @@
 //! The manifest of an entity type, which is deployed with its component.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 
-use crate::{Description, EntityType};
+use crate::{
+    Description, EntityType, EventConsumer, SUBSCRIPTIONS_MAX, Subscription, SubscriptionId,
+    Webhook,
+};
 
 /// The most routes of a type.
 pub const ROUTES_MAX: usize = 128;
@@ -30,6 +35,15 @@ pub struct Manifest {
     /// of its subdomains.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub http_hosts: Vec<String>,
+    /// Events of other types that entities of this type get as commands, by the name of the subscription.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub subscriptions: BTreeMap<String, Subscription>,
+    /// HTTP services that get events of this type, by the name of the webhook.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub webhooks: BTreeMap<String, Webhook>,
+    /// The events that HTTP clients can follow at `/events/…`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub public_events: BTreeSet<String>,
     /// HTTP routes in addition to `/entities/…`.
     #[serde(default, rename = "route", skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
@@ -114,6 +128,28 @@ pub enum ManifestError {
     /// A host is not valid.
     #[error("http-hosts: expected a host such as api.example.com or *.example.com, not {0:?}")]
     HttpHost(String),
+    /// It has more than [`SUBSCRIPTIONS_MAX`] subscriptions and webhooks.
+    #[error("it has {0} subscriptions and webhooks; the limit is {SUBSCRIPTIONS_MAX}")]
+    TooManySubscriptions(usize),
+    /// The component has no such event.
+    #[error("public-events: the component has no event {0:?}")]
+    UnknownPublicEvent(String),
+    /// A subscription is not valid.
+    #[error("subscription {name:?}: {reason}")]
+    Subscription {
+        /// Its name.
+        name: String,
+        /// What is wrong.
+        reason: String,
+    },
+    /// A webhook is not valid.
+    #[error("webhook {name:?}: {reason}")]
+    Webhook {
+        /// Its name.
+        name: String,
+        /// What is wrong.
+        reason: String,
+    },
     /// A route is not valid.
     #[error("route {path}: {reason}")]
     Route {
@@ -135,22 +171,48 @@ impl Manifest {
             retention: Retention::default(),
             internal_commands: Vec::new(),
             http_hosts: Vec::new(),
+            subscriptions: BTreeMap::new(),
+            webhooks: BTreeMap::new(),
+            public_events: BTreeSet::new(),
             routes: Vec::new(),
         }
     }
 
-    /// Whether entities can send HTTP requests to a host.
+    /// Whether HTTP requests can be sent to a host: those of entities, and those of webhooks.
     #[must_use]
     pub fn allows_host(&self, host: &str) -> bool {
         let host = host.to_ascii_lowercase();
-        self.http_hosts.iter().any(|allowed| match allowed.strip_prefix('*') {
+        let is_listed = self.http_hosts.iter().any(|allowed| match allowed.strip_prefix('*') {
             Some(domain) => host.ends_with(domain),
             None => host == *allowed,
-        })
+        });
+        is_listed || self.webhooks.values().any(|webhook| webhook.host().as_ref() == Some(&host))
     }
 
-    /// Checks the routes, the internal commands and the hosts. The first two must match the component's
-    /// description.
+    /// Finds a webhook.
+    #[must_use]
+    pub fn webhook(&self, id: &SubscriptionId) -> Option<&Webhook> {
+        let mut webhooks = self.webhooks.iter();
+        let found = webhooks.find(|(name, _)| SubscriptionId::new(&self.entity_type, name) == *id);
+        found.map(|(_, webhook)| webhook)
+    }
+
+    /// The subscriptions and webhooks.
+    pub fn event_consumers(&self) -> impl Iterator<Item = (SubscriptionId, EventConsumer)> {
+        let subscriptions = self
+            .subscriptions
+            .iter()
+            .map(|(name, subscription)| (name, EventConsumer::Entities(subscription.clone())));
+        let webhooks = self.webhooks.iter().map(|(name, webhook)| {
+            (name, EventConsumer::Webhook(self.entity_type.clone(), webhook.clone()))
+        });
+        subscriptions
+            .chain(webhooks)
+            .map(|(name, consumer)| (SubscriptionId::new(&self.entity_type, name), consumer))
+    }
+
+    /// Checks the routes, internal commands, hosts, subscriptions and webhooks. All but the hosts
+    /// must match the component's description.
     ///
     /// # Errors
     /// The first that is not valid.
@@ -161,6 +223,26 @@ impl Manifest {
         }
         if let Some(invalid) = self.http_hosts.iter().find(|host| !is_host(host)) {
             return Err(ManifestError::HttpHost(invalid.clone()));
+        }
+        let mut public = self.public_events.iter();
+        if let Some(unknown) = public.find(|name| !description.has_event(name)) {
+            return Err(ManifestError::UnknownPublicEvent(unknown.clone()));
+        }
+        let subscriptions = self.subscriptions.len() + self.webhooks.len();
+        if subscriptions > SUBSCRIPTIONS_MAX {
+            return Err(ManifestError::TooManySubscriptions(subscriptions));
+        }
+        for (name, webhook) in &self.webhooks {
+            let checked = match self.subscriptions.contains_key(name) {
+                true => Err("a subscription has the same name".into()),
+                false => webhook.check(name, description),
+            };
+            checked.map_err(|reason| ManifestError::Webhook { name: name.clone(), reason })?;
+        }
+        for (name, subscription) in &self.subscriptions {
+            subscription
+                .check(name, description)
+                .map_err(|reason| ManifestError::Subscription { name: name.clone(), reason })?;
         }
         if self.routes.len() > ROUTES_MAX {
             return Err(ManifestError::TooManyRoutes(self.routes.len()));
@@ -190,7 +272,7 @@ fn check_route(
         return Err("the path must start with a slash and have at most 256 bytes".into());
     }
     let first = route.path.split('/').nth(1);
-    if let Some(first @ ("entities" | "requests" | "views")) = first {
+    if let Some(first @ ("entities" | "events" | "requests" | "views")) = first {
         return Err(format!("paths under /{first} are reserved for Stead's own routes"));
     }
     if route.path.split('/').filter(|segment| *segment == "{id}").count() != 1 {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::{
-    Address, Effect, EffectError, HttpRequest, Message, MessageResult,
+    Address, Effect, EffectError, HttpRequest, Message, MessageResult, SubscriptionId,
     message::{response_body, response_effect},
 };
 
@@ -25,6 +25,8 @@ pub enum Receiver {
     Entity(Address),
     /// The host and port of a service.
     Host(Box<str>),
+    /// A webhook, which gets the events of an entity in order.
+    Webhook(SubscriptionId),
 }
 
 impl OutgoingRequest {

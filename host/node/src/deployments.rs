@@ -232,7 +232,7 @@ impl TypeCatalog for Deployments {
     fn plan(&self, change: TypeChange, now: TimestampMs) -> Result<TypeMetadata, DeployError> {
         match change {
             TypeChange::Deploy { component, manifest } => {
-                self.plan_deploy(component, manifest, now)
+                self.plan_deploy(component, *manifest, now)
             }
             TypeChange::Rollback { entity_type, version } => {
                 self.plan_rollback(&entity_type, version)

@@ -137,7 +137,11 @@ impl Node {
         };
         // Half of the standby workers remain for other types.
         let unresponsive_calls_max = threads + STANDBY_WORKERS / 2;
-        let engine = EngineConfig { unresponsive_calls_max, ..options.engine };
+        // Without followers, a second batch would only wait until the first one is synced. Instead, the next batch
+        // takes more outcomes meanwhile.
+        let in_flight_max =
+            if consensus.is_single_node() { 1 } else { options.engine.in_flight_max };
+        let engine = EngineConfig { unresponsive_calls_max, in_flight_max, ..options.engine };
         let partitions = Partitions::new(count, consensus.clone(), clock.clone(), &engine, &events);
         let workers = partitions
             .run_queue()

@@ -346,7 +346,8 @@ impl<G: ActorGuests> PartitionActor<G> {
                 // The caller may have stopped waiting.
                 let _ = caller.send(response);
             }
-            Action::ApplySoon => self.consensus.apply_committed(self.id),
+            Action::ApplyWithoutDelay => self.consensus.apply_committed(self.id),
+            Action::ApplyForSubscriptions => self.consensus.apply_for_subscriptions(self.id),
             // An error means that the node is stopping.
             Action::Send(delivery) => drop(self.deliveries.send(delivery)),
             Action::Append { term, batch, appended_at: at, items } => {

@@ -1,11 +1,19 @@
 //! Lets the engine read a partition's store in the journal.
 
-use stead_journal::{StoreReader, StoredEffect};
-use stead_model::{Address, EffectId, Event, RequestId, SequenceNumber, TimestampMs};
-use stead_partition::{
-    DueTimer, EntityRecord, PendingEffect, RecordedReply, StoreFault, StoreReader as EngineStore,
-    StoredSnapshot,
+use stead_journal::{
+    CausingCommand, FeedFilter, FeedLimits, StoreReader, StoredEffect, StoredEvent,
 };
+use stead_model::{
+    Address, EffectId, EntityType, Event, FeedPosition, RecordedEvent, RequestId, SequenceNumber,
+    SubscriptionId, TimestampMs,
+};
+use stead_partition::{
+    DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
+    StoreReader as EngineStore, StoredSnapshot,
+};
+
+/// The most log entries that are searched at once for the events of a subscription.
+const FEED_ENTRIES_MAX: usize = 100;
 
 /// A partition's store, as the engine reads it.
 pub(crate) struct PartitionStore(pub StoreReader);
@@ -69,11 +77,9 @@ impl EngineStore for PartitionStore {
         bytes_max: usize,
     ) -> Result<Vec<PendingEffect>, StoreFault> {
         let effects = self.0.effects(after, count_max, bytes_max).map_err(fault)?.into_iter();
-        let effects = effects.map(|StoredEffect { id, from, trace, effect }| PendingEffect {
-            id,
-            from,
-            trace,
-            effect,
+        let effects = effects.map(|effect| {
+            let StoredEffect { id, from, trace, effect, subscription } = effect;
+            PendingEffect { id, from, trace, effect, subscription }
         });
         Ok(effects.collect())
     }
@@ -93,5 +99,38 @@ impl EngineStore for PartitionStore {
             trace: timer.trace,
         });
         Ok((due.collect(), next_due))
+    }
+
+    fn subscription_position(
+        &self,
+        subscription: &SubscriptionId,
+    ) -> Result<FeedPosition, StoreFault> {
+        self.0.subscription_position(subscription).map_err(fault)
+    }
+
+    fn feed(
+        &self,
+        after: FeedPosition,
+        entity_type: &EntityType,
+        count_max: usize,
+        bytes_max: usize,
+    ) -> Result<FeedPage, StoreFault> {
+        let filter = FeedFilter { types: [entity_type.clone()].into() };
+        // A turn of the partition waits for this.
+        let limits = FeedLimits { events: count_max, bytes: bytes_max, entries: FEED_ENTRIES_MAX };
+        let page = self.0.feed(after, &filter, limits).map_err(fault)?;
+        // The position comes from the same store.
+        let page = page.ok_or_else(|| fault(format!("the feed has no position {after}")))?;
+        let events = page.events.into_iter().map(|event| {
+            let StoredEvent { sequence, at, name, body, cause, .. } = event.event;
+            let CausingCommand { request_id, cause } =
+                cause.ok_or_else(|| fault("an event has no cause"))?;
+            let from = event.address;
+            let trace = cause.effect_trace(&from, &request_id);
+            let recorded = RecordedEvent { from, sequence, at, event: Event { name, body } };
+            Ok(FeedEvent { recorded, trace })
+        });
+        let events = events.collect::<Result<_, _>>()?;
+        Ok(FeedPage { events, position: page.position, is_last: page.is_last })
     }
 }

@@ -12,13 +12,13 @@ use std::{
 
 use stead_api::{
     CallError, CommandReply, DeadLetter, DeferredCommand, EntitySnapshot, EntityStatus,
-    EntityTimer, EventPage, FeedPage, FeedQuery, TracedCommand,
+    EntityTimer, EventPage, FeedPage, FeedQuery, SubscriptionStatus, TracedCommand,
 };
 use stead_consensus::Consensus;
 use stead_journal::{JournalError, StoreReader};
 use stead_model::{
-    Address, Command, EffectId, EntityId, EntityRequest, EntityType, Message, PartitionCount,
-    PartitionId, Query, RequestId, TimestampMs, TraceId,
+    Address, Command, EffectId, EntityId, EntityRequest, EntityType, EventConsumer, Message,
+    PartitionCount, PartitionId, Query, RequestId, SubscriptionId, TimestampMs, TraceId,
 };
 use stead_partition::{Counters, Delivery, EngineConfig, Response, SendResult, ServiceChange};
 use tokio::{sync::mpsc, time::Instant};
@@ -37,6 +37,8 @@ use crate::{
 /// How long a caller waits for new events before it should read again.
 const NEXT_EVENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay between two looks for the result of a deferred command doubles from the first to the second
+/// The delay before a reader of a feed waits for another entry, if the last one had no event for it.
+const FEED_DELAY: Duration = Duration::from_millis(10);
 /// value.
 const RESULT_DELAY_MIN: Duration = Duration::from_millis(5);
 const RESULT_DELAY_MAX: Duration = Duration::from_millis(320);
@@ -278,6 +280,39 @@ impl<G: ActorGuests> Partitions<G> {
         Ok(letters)
     }
 
+    /// Returns how far subscriptions have read the events of some partitions.
+    ///
+    /// # Errors
+    /// If a store can't be read.
+    pub async fn subscriptions(
+        &self,
+        partitions: Vec<PartitionId>,
+        subscriptions: Vec<(SubscriptionId, EventConsumer)>,
+    ) -> Result<Vec<SubscriptionStatus>, CallError> {
+        let mut statuses = Vec::new();
+        let subscriptions = Arc::new(subscriptions);
+        for partition in partitions {
+            let subscriptions = Arc::clone(&subscriptions);
+            let read = move |store: &StoreReader| {
+                let unaccepted = entity_reader::unaccepted_events(store)?;
+                let status = |(id, consumer): &(SubscriptionId, EventConsumer)| {
+                    Ok(SubscriptionStatus {
+                        subscription: id.to_string(),
+                        source: consumer.source().clone(),
+                        receiver: consumer.receiver(id).to_owned(),
+                        is_paused: consumer.is_paused(),
+                        partition: partition.get(),
+                        unaccepted: unaccepted.get(id).copied().unwrap_or_default(),
+                        unsent_since: entity_reader::unsent_since(store, id, consumer)?,
+                    })
+                };
+                subscriptions.iter().map(status).collect::<Result<Vec<_>, _>>()
+            };
+            statuses.extend(self.read(partition, read).await?);
+        }
+        Ok(statuses)
+    }
+
     /// Drops a dead letter that an entity sent, or sends it again. Returns whether it exists.
     ///
     /// # Errors
@@ -388,6 +423,7 @@ impl<G: ActorGuests> Partitions<G> {
         let (consensus, partition) = (&self.0.consensus, query.partition);
         self.actor(partition)?;
         let mut applied = consensus.applied(partition);
+        let mut delay = Duration::ZERO;
         loop {
             applied.borrow_and_update();
             let read_query = query.clone();
@@ -398,6 +434,9 @@ impl<G: ActorGuests> Partitions<G> {
             }
             query.after = page.position;
             if page.is_last {
+                // Many readers may wait, and most entries may have no event for them.
+                tokio::time::sleep_until((Instant::now() + delay).min(deadline)).await;
+                delay = FEED_DELAY;
                 consensus.apply_next(partition);
                 // After the timeout, the last page is read again and returned.
                 let _ = tokio::time::timeout_at(deadline, applied.changed()).await;

@@ -17,7 +17,7 @@ pub enum TypeChange {
         component: ComponentHash,
         /// The type's name and settings.
         #[serde(with = "manifest_json")]
-        manifest: Manifest,
+        manifest: Box<Manifest>,
     },
     /// Deploy an earlier version again.
     Rollback {
@@ -111,7 +111,7 @@ mod manifest_json {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
-    ) -> Result<Manifest, D::Error> {
+    ) -> Result<Box<Manifest>, D::Error> {
         let json = String::deserialize(deserializer)?;
         serde_json::from_str(&json).map_err(D::Error::custom)
     }

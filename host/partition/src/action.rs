@@ -27,7 +27,9 @@ pub enum Action<C> {
         items: Vec<Item>,
     },
     /// Apply committed entries to the store soon: requests wait for it.
-    ApplySoon,
+    ApplyWithoutDelay,
+    /// Apply committed entries to the store within some milliseconds: subscriptions wait for their events.
+    ApplyForSubscriptions,
     /// Send a request for an effect. The processor gets the result.
     Send(Delivery),
     /// Ask a quorum whether this node still leads the partition. Only the processor asks.

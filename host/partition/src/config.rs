@@ -83,6 +83,10 @@ pub enum PlantedBug {
     EffectsCompletedEarly,
     /// Replies to messages are deleted before the effect is completed.
     MessageRepliesDeletedEarly,
+    /// The messages for events are recorded with the position that the subscription had before.
+    SubscriptionPositionOutdated,
+    /// A subscription's position is recorded one log entry before the messages for the events up to it.
+    SubscriptionPositionEarly,
 }
 
 impl EngineConfig {

@@ -1,6 +1,6 @@
 //! What a partition sends for the effects of its entities.
 
-use stead_model::{Address, Command, HttpRequest, MessageId, RequestId};
+use stead_model::{Address, Command, HttpRequest, MessageId, RequestId, SubscriptionId};
 
 /// A request for an effect. The processor needs a [`SendResult`](crate::SendResult) for each.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +20,8 @@ pub struct HttpDelivery {
     pub from: Address,
     /// The request.
     pub request: HttpRequest,
+    /// Set if the request sends an event to a webhook.
+    pub webhook: Option<SubscriptionId>,
 }
 
 impl Delivery {

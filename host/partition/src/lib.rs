@@ -33,6 +33,7 @@ mod read_index;
 mod response;
 mod retry_delay;
 mod store;
+mod subscriptions;
 mod timeout_budget;
 mod timer_queue;
 
@@ -50,6 +51,8 @@ pub use processor::{AppendResult, Context, Inputs, PartitionProcessor, SendResul
 pub use read_index::ConfirmationId;
 pub use response::{ActivationStatus, CircuitScope, IncidentNumber, ReplyOrigin, Response};
 pub use store::{
-    DueTimer, EntityRecord, PendingEffect, RecordedReply, StoreFault, StoreReader, StoredSnapshot,
+    DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
+    StoreReader, StoredSnapshot,
 };
+pub use subscriptions::SUBSCRIBED_BYTES_MAX;
 pub use timeout_budget::TimeoutBudget;

@@ -15,7 +15,7 @@
 //!
 //! **HTTP requests** to services outside the cluster are sent in the same way: the requests of an entity
 //! to one host in order, until there is a response or the time for retries is over. A service may get a
-//! request several times. All have the same idempotency key.
+//! request several times. All have the same idempotency key. Those of webhooks are repeated for longer.
 //!
 //! **Dead letters.** If the receiver keeps failing, the message becomes a dead letter, which waits for
 //! an operator. If the receiver has handled the message, and the sender keeps failing to take the
@@ -33,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use stead_model::{
     Address, Command, Effect, EffectId, EntryId, HttpRequest, LogIndex, Message, MessageId,
     MessageResult, MessageStream, OutgoingRequest, PartitionCount, PartitionId, Receiver,
-    Rejection, RequestId, Sender, TimestampMs, TraceContext,
+    Rejection, RequestId, Sender, SubscriptionId, TimestampMs, TraceContext,
 };
 
 use crate::{
@@ -44,13 +44,21 @@ use crate::{
 /// The most commands that are sent to one partition at the same time. A partition that doesn't respond
 /// delays no commands to others.
 const SENDING_MAX: usize = 64;
-/// The same for HTTP requests to one host.
+/// The same for HTTP requests to one host or webhook.
 const SENDING_TO_HOST_MAX: usize = 4;
 /// How long the completion of an effect may wait for a log entry that has other items.
 const RECORD_DELAY_MS: u64 = 500;
 /// After so many failures of the receiver, the message becomes a dead letter. That takes about 13
 /// seconds.
 const RECEIVER_FAILURES_MAX: u32 = 8;
+/// The most pending messages of a subscription, and the most bytes. Beyond that, it reads no further events. The last
+/// events that it has read may exceed it.
+const SUBSCRIPTION_MESSAGES_MAX: usize = 256;
+const SUBSCRIPTION_BYTES_MAX: usize = 1 << 20;
+/// The most messages of a subscription that are sent to one partition at the same time.
+const SENDING_OF_SUBSCRIPTION_MAX: usize = 32;
+/// How long a webhook's request is repeated while it fails: three days. The events behind it stay in the journal.
+const WEBHOOK_RETRY_MS: u64 = 3 * 24 * 60 * 60 * 1_000;
 /// The number of completed effects for which a log entry is written at once.
 const UNRECORDED_MAX: usize = 1_024;
 /// The size at which a log entry gets no more dead letters and results, in bytes. The last one may exceed it.
@@ -111,6 +119,8 @@ pub struct DeadLetter {
 /// A message or an HTTP request that isn't completed.
 struct PendingRequest {
     from: Address,
+    /// Set if an event of the entity causes the message, through a subscription.
+    subscription: Option<SubscriptionId>,
     /// The trace context of the request.
     trace: TraceContext,
     request: OutgoingRequest,
@@ -127,14 +137,31 @@ struct PendingRequest {
     bytes: usize,
 }
 
+impl PendingRequest {
+    fn receiver(&self) -> Receiver {
+        receiver_of(&self.request, self.subscription.as_ref())
+    }
+}
+
+/// Who gets a request. Those of a webhook don't delay others to the same host.
+fn receiver_of(request: &OutgoingRequest, subscription: Option<&SubscriptionId>) -> Receiver {
+    match (request, subscription) {
+        (OutgoingRequest::Http(_), Some(webhook)) => Receiver::Webhook(webhook.clone()),
+        _ => request.receiver(),
+    }
+}
+
 /// Names a queue of requests. Each queue sends a limited number at the same time.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum SendQueueId {
     Partition(PartitionId),
+    /// Messages of a subscription. They don't delay those of entities.
+    Subscription(SubscriptionId, PartitionId),
     Host(Box<str>),
+    Webhook(SubscriptionId),
 }
 
-/// The requests to one partition or host.
+/// The requests to one partition, host or webhook.
 #[derive(Default)]
 struct SendQueue {
     /// How many are being sent.
@@ -156,8 +183,10 @@ pub struct Outbox {
     due: BTreeSet<(TimestampMs, EffectId)>,
     queues: BTreeMap<SendQueueId, SendQueue>,
     bytes: usize,
-    /// The number of messages of each sender.
+    /// The number of messages of each sender, without those of subscriptions.
     senders: HashMap<Address, usize>,
+    /// The number of messages of each subscription, and their bytes.
+    subscriptions: BTreeMap<SubscriptionId, (usize, usize)>,
     /// By the receiver's partition: the messages whose completion is not committed. `None` has the HTTP
     /// requests.
     uncompleted: BTreeMap<Option<PartitionId>, BTreeSet<EffectId>>,
@@ -189,6 +218,7 @@ impl Outbox {
             queues: BTreeMap::new(),
             bytes: 0,
             senders: HashMap::new(),
+            subscriptions: BTreeMap::new(),
             uncompleted: BTreeMap::new(),
             unrecorded: Vec::new(),
             unrecorded_since: TimestampMs::default(),
@@ -247,6 +277,21 @@ impl Outbox {
         self.senders.get(sender).is_some_and(|own| *own >= own_max)
     }
 
+    /// Whether a subscription may add messages. Together, subscriptions use about a quarter of the outbox at most, so
+    /// that they don't cause the refusal of commands. One without messages may add some until the outbox is half
+    /// full: the others may wait for receivers that are down.
+    pub fn accepts_events_of(&self, subscription: &SubscriptionId) -> bool {
+        let OutboxLimits { effects_max, bytes_max } = self.limits;
+        let own = self.subscriptions.get(subscription).copied().unwrap_or_default();
+        let all =
+            self.subscriptions.values().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+        let is_half_full = self.messages.len() > effects_max / 2 || self.bytes > bytes_max / 2;
+        self.stored_through.is_none()
+            && own.0 < SUBSCRIPTION_MESSAGES_MAX
+            && own.1 < SUBSCRIPTION_BYTES_MAX
+            && (all.0 < effects_max / 4 && all.1 < bytes_max / 4 || own.0 == 0 && !is_half_full)
+    }
+
     /// Adds an effect of a committed outcome.
     pub fn add(&mut self, effect: PendingEffect) {
         if effect.id <= self.newest {
@@ -267,7 +312,7 @@ impl Outbox {
 
     fn insert(&mut self, effect: PendingEffect) {
         self.newest = effect.id;
-        let PendingEffect { id, from, trace, effect } = effect;
+        let PendingEffect { id, from, trace, effect, subscription } = effect;
         let request = match OutgoingRequest::parse(&effect) {
             Ok(Some(request)) => request,
             // Such effects are refused before they are recorded, unless a newer node did.
@@ -277,11 +322,17 @@ impl Outbox {
                 return;
             }
         };
-        let receiver = request.receiver();
+        let receiver = receiver_of(&request, subscription.as_ref());
         self.uncompleted.entry(self.partition_of(&receiver)).or_default().insert(id);
         let bytes = request.memory_bytes();
         self.bytes += bytes;
-        *self.senders.entry(from.clone()).or_default() += 1;
+        match &subscription {
+            Some(subscription) => {
+                let own = self.subscriptions.entry(subscription.clone()).or_default();
+                *own = (own.0 + 1, own.1 + bytes);
+            }
+            None => *self.senders.entry(from.clone()).or_default() += 1,
+        }
         let queue = self.pairs.entry((from.clone(), receiver)).or_default();
         if queue.is_empty() {
             self.due.insert((TimestampMs::default(), id));
@@ -289,6 +340,7 @@ impl Outbox {
         queue.push_back(id);
         let pending = PendingRequest {
             from,
+            subscription,
             trace,
             request,
             response: None,
@@ -305,7 +357,7 @@ impl Outbox {
     fn partition_of(&self, receiver: &Receiver) -> Option<PartitionId> {
         match receiver {
             Receiver::Entity(address) => Some(self.partitions.partition_of(address)),
-            Receiver::Host(_) => None,
+            Receiver::Host(_) | Receiver::Webhook(_) => None,
         }
     }
 
@@ -320,7 +372,8 @@ impl Outbox {
             let Some(queue_id) = self.queue_id(id) else { continue };
             let sending_max = match queue_id {
                 SendQueueId::Partition(_) => SENDING_MAX,
-                SendQueueId::Host(_) => SENDING_TO_HOST_MAX,
+                SendQueueId::Subscription(..) => SENDING_OF_SUBSCRIPTION_MAX,
+                SendQueueId::Host(_) | SendQueueId::Webhook(_) => SENDING_TO_HOST_MAX,
             };
             let queue = self.queues.entry(queue_id.clone()).or_default();
             if queue.sending >= sending_max {
@@ -354,12 +407,17 @@ impl Outbox {
     /// The queue of what is sent next for an effect.
     fn queue_id(&self, id: EffectId) -> Option<SendQueueId> {
         let pending = self.messages.get(&id)?;
-        Some(match (&pending.response, pending.request.receiver()) {
+        Some(match (&pending.response, pending.receiver()) {
             (Some(_), _) => SendQueueId::Partition(self.partition),
             (None, Receiver::Entity(to)) => {
-                SendQueueId::Partition(self.partitions.partition_of(&to))
+                let partition = self.partitions.partition_of(&to);
+                match &pending.subscription {
+                    Some(id) => SendQueueId::Subscription(id.clone(), partition),
+                    None => SendQueueId::Partition(partition),
+                }
             }
             (None, Receiver::Host(host)) => SendQueueId::Host(host),
+            (None, Receiver::Webhook(id)) => SendQueueId::Webhook(id),
         })
     }
 
@@ -390,7 +448,8 @@ impl Outbox {
             (None, OutgoingRequest::Http(request)) => {
                 let (from, mut request) = (pending.from.clone(), (**request).clone());
                 request.add_trace(&pending.trace);
-                let delivery = HttpDelivery { id: message_id, from, request };
+                let webhook = pending.subscription.clone();
+                let delivery = HttpDelivery { id: message_id, from, request, webhook };
                 return Some(Delivery::Http(Box::new(delivery)));
             }
         };
@@ -466,9 +525,13 @@ impl Outbox {
         let Some(pending) = self.messages.get_mut(&id) else { return };
         if pending.response.is_some() || pending.request.respond_with().is_none() {
             return match (&pending.request, result) {
-                // Nobody else would learn that the request was refused.
-                (OutgoingRequest::Http(_), Err(rejection)) => {
-                    self.give_up(id, rejection.message.clone(), now);
+                // Nobody else would learn of the rejection.
+                (request, Err(rejection))
+                    if pending.subscription.is_some()
+                        || matches!(request, OutgoingRequest::Http(_)) =>
+                {
+                    let reason = format!("{}: {}", rejection.code, rejection.message);
+                    self.give_up(id, reason, now);
                 }
                 _ => {
                     let deferred = deferred_result(pending, result);
@@ -500,7 +563,11 @@ impl Outbox {
             {
                 let since = pending.first_sent.unwrap_or(now).get();
                 let jitter_seed = id.entry.index.get() ^ u64::from(id.number);
-                let left_ms = request.retry_ms.saturating_sub(now.get().saturating_sub(since));
+                let retry_ms = match &pending.subscription {
+                    Some(_) => WEBHOOK_RETRY_MS,
+                    None => request.retry_ms,
+                };
+                let left_ms = retry_ms.saturating_sub(now.get().saturating_sub(since));
                 delay_ms = with_jitter(delay_ms, jitter_seed).min(left_ms);
                 (reason, left_ms == 0)
             }
@@ -530,7 +597,7 @@ impl Outbox {
         tracing::warn!(%from, to, reason, "a request has become a dead letter");
         let response = pending.response.as_deref();
         let response = response.and_then(|body| pending.request.response_effect(from, body));
-        let pair = (from.clone(), pending.request.receiver());
+        let pair = (from.clone(), pending.receiver());
         let rejection = Rejection {
             status: 500,
             code: "dead-letter".into(),
@@ -550,22 +617,29 @@ impl Outbox {
         now: TimestampMs,
     ) {
         let Some(pending) = self.messages.remove(&id) else { return };
-        let PendingRequest { from, request, bytes, .. } = pending;
+        let to = pending.receiver();
+        let PendingRequest { from, subscription, bytes, .. } = pending;
         self.bytes -= bytes;
-        if let Some(count) = self.senders.get_mut(&from) {
+        if let Some(subscription) = subscription {
+            if let Some(own) = self.subscriptions.get_mut(&subscription) {
+                *own = (own.0 - 1, own.1 - bytes);
+            }
+        } else if let Some(count) = self.senders.get_mut(&from) {
             *count -= 1;
             if *count == 0 {
                 self.senders.remove(&from);
             }
         }
-        let to = request.receiver();
         let receiver = self.partition_of(&to);
         // The next leader would send the message again if its dead letter was not committed. So the
         // messages behind it wait for that.
         if dead_letter.is_none() {
             self.start_next(&(from, to), now);
         }
-        if self.unrecorded.is_empty() {
+        if dead_letter.is_some() {
+            // The messages behind it wait for the log entry, so it must not be delayed.
+            self.unrecorded_since = TimestampMs::default();
+        } else if self.unrecorded.is_empty() {
             self.unrecorded_since = now;
         }
         self.unrecorded.push(CompletedEffect { id, dead_letter, deferred, receiver });

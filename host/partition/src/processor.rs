@@ -11,8 +11,8 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 
 use stead_model::{
-    Address, EffectId, EntityRequest, EntityType, EntryId, Item, LogIndex, RequestId, Term, Timer,
-    TimestampMs,
+    Address, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage, Item, LogIndex,
+    Manifest, RequestId, Term, Timer, TimestampMs,
 };
 
 use crate::{
@@ -21,6 +21,7 @@ use crate::{
     Response, SendError, ServiceChange, StoreReader,
     outbox::{CompletedEffect, DeadLetter, DeferredResult, Outbox},
     read_index::UnconfirmedResponses,
+    subscriptions::Subscriptions,
     timer_queue::TimerQueue,
 };
 
@@ -102,6 +103,7 @@ struct LeaderTerm<G: Guests, C> {
     engine: Engine<G, C>,
     outbox: Outbox,
     timers: TimerQueue,
+    subscriptions: Subscriptions,
     /// Batches that are appended and not yet committed.
     in_flight: VecDeque<InFlightBatch>,
     /// Batches that are committed and not yet applied, by the index of their entry.
@@ -113,6 +115,8 @@ struct InFlightBatch {
     number: BatchNumber,
     /// The effects of its outcomes, without the log entry, which isn't known yet.
     effects: Vec<PendingEffect>,
+    /// Whether subscriptions wait for its events.
+    has_subscribed_events: bool,
     /// Whether an operator has resolved dead letters. Only the store has what they send.
     has_resolved_letters: bool,
     /// The effects of earlier outcomes whose completion it records.
@@ -167,14 +171,15 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             }
         }
         self.take_send_results(inputs.send_results, inputs.applied, context, actions);
+        self.read_subscribed_events(inputs.applied, context);
         let more = self.run_engine(context, actions);
         self.send_messages(context, actions);
         actions.extend(self.read_index.start_confirmation().map(Action::ConfirmLeadership));
-        more
+        more || self.can_read_subscribed_events()
     }
 
-    /// Takes results of append actions and responds to the callers that waited for them. Runs no
-    /// guest, unlike [`Self::turn`]. Returns whether a turn is needed.
+    /// Takes results of append actions, responds to the callers that waited for them, and appends the outcomes
+    /// that waited for a commit. Runs no guest, unlike [`Self::turn`]. Returns whether a turn is needed.
     pub fn finish_appends<S: StoreReader>(
         &mut self,
         results: Vec<AppendResult>,
@@ -182,10 +187,20 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         actions: &mut Vec<Action<C>>,
     ) -> bool {
         self.take_append_results(results, context);
+        // On a full disk, the append fails and entities are dropped, which can run their code. A turn does that.
+        if let Some(leadership) = &mut self.leadership
+            && (context.disk_shortage)().is_none()
+        {
+            let mut context = engine_context(context, &mut self.engine_actions);
+            leadership.engine.append_open_batch(&mut context);
+        }
         self.forward_actions(context, actions);
         self.send_messages(context, actions);
         actions.extend(self.read_index.start_confirmation().map(Action::ConfirmLeadership));
-        self.leadership.as_ref().is_some_and(|leadership| leadership.engine.needs_turn())
+        let leadership = self.leadership.as_ref();
+        leadership.is_some_and(|leadership| leadership.engine.needs_turn())
+            || self.refused.is_some()
+            || self.can_read_subscribed_events()
     }
 
     /// Drops all requests in progress, and their callers with them. For a processor that
@@ -218,7 +233,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     #[must_use]
     pub fn needs_ticks(&self) -> bool {
         self.leadership.as_ref().is_some_and(|leadership| {
-            leadership.outbox.needs_ticks() || leadership.timers.has_unhandled()
+            leadership.outbox.needs_ticks()
+                || leadership.timers.has_unhandled()
+                || leadership.subscriptions.must_record()
         })
     }
 
@@ -270,11 +287,37 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             Err(fault) => tracing::debug!(%fault, "the effects of a partition can't be read"),
         }
         if leadership.timers.awaits_store() {
-            actions.push(Action::ApplySoon);
+            actions.push(Action::ApplyWithoutDelay);
         }
         if leadership.outbox.must_record(now) && (context.disk_shortage)().is_none() {
             leadership.engine.append_batch();
         }
+    }
+
+    /// Reads events for subscriptions, and has the engine append the messages that they cause.
+    fn read_subscribed_events<S: StoreReader>(
+        &mut self,
+        applied: LogIndex,
+        context: &Context<'_, G, S>,
+    ) {
+        let Some(LeaderTerm { subscriptions, outbox, engine, .. }) = &mut self.leadership else {
+            return;
+        };
+        if self.is_draining {
+            return;
+        }
+        if let Err(fault) = subscriptions.read(context.store, applied, outbox) {
+            // The store has failed for good, so another node will lead the partition.
+            tracing::debug!(%fault, "the events of a partition can't be read");
+        }
+        if subscriptions.must_record() && (context.disk_shortage)().is_none() {
+            engine.append_batch();
+        }
+    }
+
+    fn can_read_subscribed_events(&self) -> bool {
+        let leadership = self.leadership.as_ref().filter(|_| !self.is_draining);
+        leadership.is_some_and(|leadership| leadership.subscriptions.needs_turn())
     }
 
     /// Sends the messages and HTTP requests of committed outcomes.
@@ -325,6 +368,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                     if let Some(shortage) = (context.disk_shortage)() {
                         self.refused = Some((batch, AppendError::DiskFull(shortage)));
                     } else if let Some(leadership) = &mut self.leadership {
+                        let has_subscribed_events =
+                            leadership.subscriptions.wait_for_events_of(&items);
+                        items.extend(leadership.subscriptions.take_unrecorded(batch));
                         let completed = leadership.outbox.take_unrecorded();
                         let effects = effects_of(&items);
                         let has_resolved_letters = items
@@ -335,6 +381,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                         let in_flight = InFlightBatch {
                             number: batch,
                             effects,
+                            has_subscribed_events,
                             has_resolved_letters,
                             completed,
                         };
@@ -347,7 +394,8 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                     }
                 }
                 Action::Respond { .. }
-                | Action::ApplySoon
+                | Action::ApplyWithoutDelay
+                | Action::ApplyForSubscriptions
                 | Action::Send(_)
                 | Action::ConfirmLeadership(_) => {
                     actions.push(action);
@@ -364,7 +412,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     ) {
         let Some(leadership) = &self.leadership else { return };
         let reason = (context.unavailable_reason)();
-        let from = leadership.in_flight.front().map_or(BatchNumber(u64::MAX), |b| b.number);
+        let refused = self.refused.take().map(|(batch, _)| batch);
+        let in_flight = leadership.in_flight.front().map(|batch| batch.number);
+        let from = in_flight.into_iter().chain(refused).min().unwrap_or(BatchNumber(u64::MAX));
         let error = AppendError::OutcomeUnknown(reason.clone());
         self.input(Input::AppendFailed { from, error }, context);
         self.forward_actions(context, actions);
@@ -379,15 +429,25 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             engine: Engine::new(self.config.clone(), term),
             outbox: Outbox::new(&self.config),
             timers: TimerQueue::default(),
+            subscriptions: Subscriptions::new(
+                self.config.planted_bug.filter(|bug| self.config.has_bug(*bug)),
+            ),
             in_flight: VecDeque::new(),
             unapplied: VecDeque::new(),
         });
         let deployments: Vec<_> = self.deployments.values().cloned().collect();
         for deployment in deployments {
+            self.subscribe(&deployment.manifest);
             self.input(Input::Change(ServiceChange::Deploy(deployment)), context);
         }
         if self.is_draining {
             self.input(Input::Change(ServiceChange::Drain), context);
+        }
+    }
+
+    fn subscribe(&mut self, manifest: &Manifest) {
+        if let Some(leadership) = &mut self.leadership {
+            leadership.subscriptions.deploy(manifest);
         }
     }
 
@@ -399,9 +459,13 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         match &change {
             ServiceChange::Deploy(deployment) => {
                 self.deployments.insert(deployment.entity_type.clone(), deployment.clone());
+                self.subscribe(&deployment.manifest);
             }
             ServiceChange::Undeploy(entity_type) => {
                 self.deployments.remove(entity_type);
+                if let Some(leadership) = &mut self.leadership {
+                    leadership.subscriptions.undeploy(entity_type);
+                }
             }
             ServiceChange::Drain => self.is_draining = true,
         }
@@ -426,6 +490,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             match result {
                 Ok(index) => {
                     if let Some(batch) = leadership.in_flight.pop_front() {
+                        if batch.has_subscribed_events {
+                            self.engine_actions.push(Action::ApplyForSubscriptions);
+                        }
                         leadership.batch_committed(index, batch);
                     }
                     committed = Some(batch);
@@ -463,6 +530,7 @@ impl<G: Guests, C> LeaderTerm<G, C> {
         self.unapplied.push_back((index, batch.number));
         self.outbox.recorded(&batch.completed);
         self.add_effects(index, batch.effects);
+        self.subscriptions.recorded(batch.number, &self.outbox);
         if batch.has_resolved_letters {
             self.outbox.read_later(index);
         }
@@ -508,24 +576,36 @@ fn completion_items(effects: &[CompletedEffect], expires_at: TimestampMs) -> Vec
     items
 }
 
-/// The effects of a log entry's outcomes. The entry isn't known yet.
-fn effects_of(items: &[Item]) -> Vec<PendingEffect> {
-    let outcomes = items.iter().filter_map(|item| match item {
-        Item::Outcome(outcome) => Some(outcome),
-        _ => None,
-    });
-    let outcomes = outcomes.filter(|outcome| !outcome.effects.is_empty());
-    let effects = outcomes.flat_map(|outcome| {
-        let trace = outcome.effect_trace();
-        outcome.effects.iter().map(move |effect| (&outcome.address, trace, effect))
-    });
-    let effects = (0..).zip(effects).map(|(number, (from, trace, effect))| PendingEffect {
-        id: EffectId { entry: EntryId::default(), number },
-        from: from.clone(),
-        trace,
-        effect: effect.clone(),
-    });
-    effects.collect()
+/// The effects of a log entry. The entry isn't known yet.
+pub(crate) fn effects_of(items: &[Item]) -> Vec<PendingEffect> {
+    let mut effects = Vec::new();
+    let mut add = |from: &Address, trace, effect: &Effect, subscription| {
+        let number = u32::try_from(effects.len()).unwrap_or(u32::MAX);
+        effects.push(PendingEffect {
+            id: EffectId { entry: EntryId::default(), number },
+            from: from.clone(),
+            trace,
+            effect: effect.clone(),
+            subscription,
+        });
+    };
+    for item in items {
+        match item {
+            Item::Outcome(outcome) if !outcome.effects.is_empty() => {
+                let trace = outcome.effect_trace();
+                for effect in &outcome.effects {
+                    add(&outcome.address, trace, effect, None);
+                }
+            }
+            Item::SubscribedEvents { subscription, messages, .. } => {
+                for EventMessage { from, trace, effect } in messages {
+                    add(from, *trace, effect, Some(subscription.clone()));
+                }
+            }
+            _ => {}
+        }
+    }
+    effects
 }
 
 fn engine_context<'a, G, S, C>(

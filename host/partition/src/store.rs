@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stead_model::{
-    Address, Effect, EffectId, Event, RequestDigest, RequestId, SequenceNumber, TimerId,
-    TimestampMs, TraceContext, TypeVersion,
+    Address, Effect, EffectId, EntityType, Event, FeedPosition, RecordedEvent, RequestDigest,
+    RequestId, SequenceNumber, SubscriptionId, TimerId, TimestampMs, TraceContext, TypeVersion,
 };
 
 /// Reads what has been applied to the partition's store.
@@ -57,6 +57,42 @@ pub trait StoreReader {
         count_max: usize,
         bytes_max: usize,
     ) -> Result<(Vec<DueTimer>, Option<TimestampMs>), StoreFault>;
+
+    /// Where a subscription continues reading the feed.
+    fn subscription_position(
+        &self,
+        subscription: &SubscriptionId,
+    ) -> Result<FeedPosition, StoreFault>;
+
+    /// The events of a type after a position, in the order of the log: as many as fit in both limits, but at least
+    /// one.
+    fn feed(
+        &self,
+        after: FeedPosition,
+        entity_type: &EntityType,
+        count_max: usize,
+        bytes_max: usize,
+    ) -> Result<FeedPage, StoreFault>;
+}
+
+/// A part of the partition's feed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FeedPage {
+    /// The events, in order.
+    pub events: Vec<FeedEvent>,
+    /// Where to continue.
+    pub position: FeedPosition,
+    /// Whether the store has no further events at present.
+    pub is_last: bool,
+}
+
+/// An event of the feed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FeedEvent {
+    /// The event.
+    pub recorded: RecordedEvent,
+    /// The trace context of what the event causes.
+    pub trace: TraceContext,
 }
 
 /// A timer whose command must be handled.
@@ -85,6 +121,8 @@ pub struct PendingEffect {
     pub trace: TraceContext,
     /// The effect.
     pub effect: Effect,
+    /// Set for a message that an event causes through a subscription.
+    pub subscription: Option<SubscriptionId>,
 }
 
 /// An entity's sequence numbers in the store.

@@ -12,13 +12,13 @@ use std::{
 use bytes::Bytes;
 use stead_model::{
     Address, Command, Description, EffectId, EntityId, EntityRequest, EntityType, EntryId, Event,
-    Manifest, Operation, Outcome, Rejection, RequestId, Sender, SequenceNumber, Term, TimestampMs,
-    TypeVersion,
+    FeedPosition, Manifest, Operation, Outcome, Rejection, RequestId, Sender, SequenceNumber,
+    SubscriptionId, Term, TimestampMs, TypeVersion,
 };
 use stead_partition::{
-    Action, Deployment, DueTimer, Engine, EngineConfig, EngineContext, EntityRecord, GuestFault,
-    Guests, Input, PendingEffect, RecordedReply, RequestEnvelope, ServiceChange, StoreFault,
-    StoreReader, StoredSnapshot,
+    Action, Deployment, DueTimer, Engine, EngineConfig, EngineContext, EntityRecord, FeedPage,
+    GuestFault, Guests, Input, PendingEffect, RecordedReply, RequestEnvelope, ServiceChange,
+    StoreFault, StoreReader, StoredSnapshot,
 };
 
 /// The system's allocator, which counts the bytes in use.
@@ -127,6 +127,20 @@ impl Guests for EmptyGuests {
 struct EmptyStore;
 
 impl StoreReader for EmptyStore {
+    fn subscription_position(&self, _: &SubscriptionId) -> Result<FeedPosition, StoreFault> {
+        Ok(FeedPosition::default())
+    }
+
+    fn feed(
+        &self,
+        position: FeedPosition,
+        _: &EntityType,
+        _: usize,
+        _: usize,
+    ) -> Result<FeedPage, StoreFault> {
+        Ok(FeedPage { events: vec![], position, is_last: true })
+    }
+
     fn entity(&self, _: &Address) -> Result<Option<EntityRecord>, StoreFault> {
         Ok(None)
     }

@@ -16,7 +16,7 @@ use stead_api::{FeedEvent, FeedPage};
 use stead_model::{EntityType, FeedPosition, PartitionId};
 
 use crate::{
-    authorizer,
+    PlantedBug, authorizer,
     definition::{SCHEMA_TIMEOUT, SqlStatement, ViewDefinition, parameter_names},
     event_parameters::EventParameter,
     time_limit::TimeLimit,
@@ -58,6 +58,7 @@ pub struct ViewDatabase {
     /// The last event whose statements took too long. The process may have been paused, so it is tried again.
     interrupted: Option<(PartitionId, FeedPosition)>,
     is_stopped: Arc<AtomicBool>,
+    planted_bug: Option<PlantedBug>,
 }
 
 /// A statement for an event, and the sources of its parameters in order.
@@ -149,6 +150,7 @@ impl ViewDatabase {
         text: &str,
         definition: &ViewDefinition,
         is_stopped: Arc<AtomicBool>,
+        planted_bug: Option<PlantedBug>,
     ) -> Result<Self, DatabaseError> {
         let mut connection = Connection::open(path)?;
         authorizer::limit(&connection)?;
@@ -188,6 +190,7 @@ impl ViewDatabase {
             time_limit,
             interrupted: None,
             is_stopped,
+            planted_bug,
         })
     }
 
@@ -258,12 +261,18 @@ impl ViewDatabase {
     ) -> Result<Applied, DatabaseError> {
         let begin = Instant::now();
         let behavior = TransactionBehavior::Immediate;
-        let transaction = self.connection.transaction_with_behavior(behavior)?;
+        let mut transaction = self.connection.transaction_with_behavior(behavior)?;
         let revision: i64 = transaction
             .prepare_cached("select revision from stead_view")?
             .query_row([], |row| row.get(0))?;
         if revision != self.revision {
             return Err(DatabaseError::ChangedByOther);
+        }
+        if PlantedBug::PositionsBeforeRows.is_in(self.planted_bug) {
+            save_positions(&transaction, &last_positions(pages))?;
+            transaction.commit()?;
+            pause_between_transactions(&self.is_stopped)?;
+            transaction = self.connection.transaction_with_behavior(behavior)?;
         }
         let (mut applied, mut events) = (Applied::All, self.events);
         let mut positions = BTreeMap::new();
@@ -331,16 +340,17 @@ impl ViewDatabase {
             }
         }
         if matches!(applied, Applied::All) {
-            positions.extend(pages.iter().map(|(partition, page)| (*partition, page.position)));
+            positions.extend(last_positions(pages));
         }
         if self.failures.len() > self.saved_failures {
             save_failures(&transaction, &self.failures)?;
         }
-        for (partition, position) in &positions {
-            let sql = "insert or replace into stead_positions values (?, ?)";
-            let mut save = transaction.prepare_cached(sql)?;
-            save.execute(params![partition.get(), position.to_string()])?;
+        if PlantedBug::RowsBeforePositions.is_in(self.planted_bug) {
+            transaction.commit()?;
+            pause_between_transactions(&self.is_stopped)?;
+            transaction = self.connection.transaction_with_behavior(behavior)?;
         }
+        save_positions(&transaction, &positions)?;
         let sql = "update stead_view set events = ?, revision = ?";
         let mut save = transaction.prepare_cached(sql)?;
         save.execute([i64::try_from(events).unwrap_or(i64::MAX), revision + 1])?;
@@ -467,6 +477,29 @@ fn read_failures(connection: &Connection) -> Result<BTreeMap<String, Failure>, D
         Ok((row.get(0)?, Failure { sequence, event: row.get(2)?, reason: row.get(3)? }))
     })?;
     Ok(rows.collect::<Result<_, _>>()?)
+}
+
+/// Where to continue after these pages.
+fn last_positions(pages: &[(PartitionId, FeedPage)]) -> BTreeMap<PartitionId, FeedPosition> {
+    pages.iter().map(|(partition, page)| (*partition, page.position)).collect()
+}
+
+fn save_positions(
+    transaction: &Transaction<'_>,
+    positions: &BTreeMap<PartitionId, FeedPosition>,
+) -> Result<(), DatabaseError> {
+    let sql = "insert or replace into stead_positions values (?, ?)";
+    let mut save = transaction.prepare_cached(sql)?;
+    for (partition, position) in positions {
+        save.execute(params![partition.get(), position.to_string()])?;
+    }
+    Ok(())
+}
+
+/// Lets a stop fall between the two transactions of a planted bug.
+fn pause_between_transactions(is_stopped: &AtomicBool) -> Result<(), DatabaseError> {
+    std::thread::sleep(Duration::from_millis(1));
+    if is_stopped.load(Ordering::Relaxed) { Err(DatabaseError::Stopped) } else { Ok(()) }
 }
 
 fn save_failures(

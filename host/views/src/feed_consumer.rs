@@ -266,6 +266,7 @@ impl FeedReader {
                 after: self.after,
                 types: self.types.clone(),
                 count_max: if is_far_behind { PAGE_EVENTS_MAX } else { SMALL_PAGE_EVENTS_MAX },
+                bytes_max: u64::MAX,
                 wait_ms: if is_current { WAIT_MS } else { 0 },
                 needs_read_index: false,
             };

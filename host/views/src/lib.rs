@@ -13,6 +13,7 @@ mod definition;
 mod event_parameters;
 mod feed_consumer;
 mod live_query;
+mod planted_bug;
 mod query;
 mod read_your_writes;
 mod sql_text;
@@ -21,4 +22,5 @@ mod views;
 
 pub use definition::check;
 pub use feed_consumer::FeedSource;
+pub use planted_bug::PlantedBug;
 pub use views::{DeployedView, DeployedViews, Views};

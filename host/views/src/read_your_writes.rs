@@ -98,6 +98,7 @@ impl LatestEvents {
             after,
             types: types.clone(),
             count_max: PAGE_EVENTS_MAX,
+            bytes_max: u64::MAX,
             wait_ms: 0,
             needs_read_index: true,
         };

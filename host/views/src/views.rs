@@ -23,8 +23,9 @@ use tokio::{
 };
 
 use crate::{
+    PlantedBug,
     database::{DatabaseError, StoredView, ViewDatabase},
-    definition::ViewDefinition,
+    definition::{NamedQuery, ViewDefinition},
     feed_consumer::{FeedConsumer, FeedSource, Progress},
     live_query::LiveQueries,
     query::QueryRunner,
@@ -71,6 +72,7 @@ pub struct Views {
     large_pages: Arc<Semaphore>,
     latest_events: LatestEvents,
     pub(crate) live_queries: LiveQueries,
+    planted_bug: Option<PlantedBug>,
 }
 
 /// The copies of one view.
@@ -117,7 +119,15 @@ impl Views {
             queries: Arc::new(Semaphore::new(QUERIES_MAX)),
             large_pages: Arc::new(Semaphore::new(LARGE_PAGES_MAX)),
             live_queries: LiveQueries::default(),
+            planted_bug: None,
         }
+    }
+
+    /// Activates a bug.
+    #[cfg(feature = "simulation")]
+    #[must_use]
+    pub fn with_planted_bug(self, planted_bug: Option<PlantedBug>) -> Self {
+        Self { planted_bug, ..self }
     }
 
     /// Keeps a copy of each deployed view, for as long as the node runs.
@@ -253,6 +263,7 @@ impl Views {
             progress: sender,
             changed: Arc::clone(&self.changed),
             is_stopped: Arc::clone(&is_stopped),
+            planted_bug: self.planted_bug,
         };
         let (queries, task) = (QueryRunner::new(&path), tokio::spawn(task.run(delay)));
         Some(Arc::new(ViewCopy {
@@ -376,7 +387,7 @@ impl Copies {
             version: copy.version,
             state,
             next_version: next.map(|next| next.version),
-            queries: copy.definition.queries.keys().cloned().collect(),
+            queries: copy.definition.queries.iter().map(query_pattern).collect(),
             events: progress.events,
             failed_entities: progress.failed_entities,
             problem: next_problem.or(progress.problem),
@@ -404,6 +415,15 @@ impl ViewCopy {
     }
 }
 
+/// The name of a query, and the parameters that its callers must give.
+fn query_pattern((name, query): (&String, &NamedQuery)) -> String {
+    let required = query.parameters.iter().filter(|parameter| parameter.default.is_none());
+    let required: Vec<_> =
+        required.map(|one| format!("{}={}", one.name, one.name.to_uppercase())).collect();
+    let separator = if required.is_empty() { "" } else { "?" };
+    format!("{name}{separator}{}", required.join("&"))
+}
+
 /// Builds a copy, and keeps it up to date.
 struct CopyTask {
     path: PathBuf,
@@ -413,6 +433,7 @@ struct CopyTask {
     progress: watch::Sender<Progress>,
     changed: Arc<Notify>,
     is_stopped: Arc<AtomicBool>,
+    planted_bug: Option<PlantedBug>,
 }
 
 impl CopyTask {
@@ -446,6 +467,7 @@ impl CopyTask {
     async fn open(&self) -> Result<ViewDatabase, DatabaseError> {
         let (path, sql) = (self.path.clone(), Arc::clone(&self.sql));
         let (definition, is_stopped) = (Arc::clone(&self.definition), Arc::clone(&self.is_stopped));
+        let planted_bug = self.planted_bug;
         let open = move || {
             if let Some(directory) = path.parent()
                 && let Err(error) = std::fs::create_dir_all(directory)
@@ -453,7 +475,7 @@ impl CopyTask {
                 let directory = directory.display();
                 tracing::error!(%error, %directory, "a directory can't be created");
             }
-            ViewDatabase::open(&path, &sql, &definition, is_stopped)
+            ViewDatabase::open(&path, &sql, &definition, is_stopped, planted_bug)
         };
         // Fails if the runtime is shutting down.
         tokio::task::spawn_blocking(open).await.unwrap_or(Err(DatabaseError::Stopped))

@@ -1,7 +1,8 @@
-//! Random faults of processes, disks and links while callers send requests. No acknowledged
-//! command may be lost or executed twice, no response may be stale, each event must appear once in its
-//! partition's feed, transfers between accounts must neither lose nor create money, and after the faults every
-//! node must serve every entity. Needs root and network namespaces.
+//! Random faults of processes, disks and links while callers send requests. No acknowledged command may be
+//! lost or executed twice, no response may be stale, each event must appear once in its partition's feed,
+//! subscribers must get each event once, a view and an aggregate by key must have counted each, transfers
+//! between accounts must neither lose nor create money, and after the faults every node must serve every
+//! entity. Needs root and network namespaces.
 //!
 //! By default nine faults are injected, which takes about a minute. Variables:
 //! - `STEAD_CHAOS_MINUTES=60` injects all kinds of faults in random order for an hour.
@@ -16,6 +17,7 @@ mod injection;
 mod replicas;
 mod run;
 mod schedule;
+mod tallies;
 mod transfers;
 
 use std::time::Duration;

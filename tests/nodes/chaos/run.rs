@@ -10,7 +10,8 @@ use std::{
 use serde_json::json;
 use stead_model::Random;
 use stead_tests::{
-    client::Client, cluster::Cluster, exactly_once::EntityEvents, network::Network, recorder,
+    client::Client, cluster::Cluster, copies, exactly_once::EntityEvents, network::Network,
+    recorder,
 };
 use tempfile::TempDir;
 
@@ -20,6 +21,7 @@ use super::{
     injection::{Injector, NODES},
     replicas::compare,
     schedule::{Fault, Schedule},
+    tallies::Tallies,
     transfers::Transfers,
 };
 
@@ -42,6 +44,7 @@ pub struct Run {
     nodes: Vec<Addresses>,
     feed_readers: Option<FeedReaders>,
     transfers: Option<Transfers>,
+    tallies: Option<Tallies>,
     random: Random,
     is_soak: bool,
     injected: BTreeMap<Fault, usize>,
@@ -71,16 +74,21 @@ impl Run {
         ];
         let cluster = Cluster::start_in(Some(network), directory.path(), NODES, &settings).await;
         recorder::deploy(cluster.node(0), json!({"snapshot": {"every-events": 50}})).await;
+        copies::deploy(cluster.node(0)).await;
         let admins: Vec<_> = cluster.running().map(|node| node.admin).collect();
         let extent = if is_soak { SOAK_TRANSFERS } else { TRANSFERS };
         let transfers =
             Transfers::start(cluster.node(0), &cluster.ingresses(), extent, &mut random).await;
+        let pause = Duration::from_millis(if is_soak { 50 } else { 200 });
+        let tallies =
+            Tallies::start(cluster.node(0), &cluster.ingresses(), pause, &mut random).await;
         Self {
             path: directory.path().to_owned(),
             directory: Some(directory),
             nodes: cluster.running().map(|node| (node.ingress, node.admin)).collect(),
             feed_readers: Some(FeedReaders::start(&admins, PARTITIONS, &mut random)),
             transfers: Some(transfers),
+            tallies: Some(tallies),
             cluster,
             random,
             is_soak,
@@ -246,10 +254,18 @@ impl Run {
                 self.add_violation(violation);
             }
         }
+        if let Some(tallies) = self.tallies.take() {
+            for difference in tallies.finish(&self.cluster).await {
+                self.add_violation(difference);
+            }
+        }
         if let Some(readers) = self.feed_readers.take() {
             for violation in readers.finish(&self.shown).await {
                 self.add_violation(violation);
             }
+        }
+        for difference in copies::check(self.cluster.node(0), PARTITIONS, &self.shown).await {
+            self.add_violation(difference);
         }
         self.compare_replicas().await;
         println!(

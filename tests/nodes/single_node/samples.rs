@@ -6,7 +6,10 @@ use http::Method;
 use serde_json::{Value, json};
 use stead_guest_builder::Build;
 use stead_model::SequenceNumber;
-use stead_tests::{node::Node, sample::deploy};
+use stead_tests::{
+    node::Node,
+    sample::{deploy, deploy_view},
+};
 
 use super::{
     event_stream::EventStream,
@@ -169,6 +172,88 @@ async fn measure(node: &Node, id: &str) {
     let events = node.events(&format!("sensor/{id}")).await;
     let last_two = names(&events).split_off(11);
     assert_eq!(last_two, ["readings-reported", "alarm-raised"], "one command, two events");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn incident_sample_gets_the_alarms_of_sensors() {
+    let fixture = Fixture::new();
+    let node = fixture.start(&[]).await;
+    for name in ["sensor", "incident"] {
+        deploy(&node, name, Build::CargoTarget).await;
+    }
+    let configured = node.call("sensor/7", "configure", &json!({"alarm_above": 80})).await;
+    assert_eq!(configured.status, 204, "{}", configured.text());
+    for minute in 1..=3 {
+        let readings = [81, 79].map(|value| json!({"at_ms": minute * 60_000, "value": value}));
+        for reading in readings {
+            let reading = json!({"readings": [reading]});
+            ok_json(&node.post("/sensors/7/readings", &reading).await);
+        }
+    }
+    let is_open = async || {
+        let status = node.get_json("/entities/incident/7/status").await;
+        status == json!({"is_open": true, "alarms": 3})
+    };
+    node.wait_until("the third alarm opens an incident", is_open).await;
+    let alarm = json!({"reading": {"at_ms": 1}});
+    let refused = node.call("incident/7", "add-alarm", &alarm).await;
+    assert_eq!(refused.status, 404, "only the subscription sends it: {}", refused.text());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sales_view_is_a_dashboard_over_all_carts() {
+    let fixture = Fixture::new();
+    let node = fixture.start(&[]).await;
+    deploy(&node, "cart", Build::CargoTarget).await;
+    deploy_view(&node, "cart", "sales").await;
+    shop(&node, "1").await;
+    shop(&node, "2").await;
+    ok_json(&node.post("/carts/3/items", &json!({"sku": "cup", "unit_price": 1200})).await);
+    let has_revenue = async || {
+        let hours = node.get("/views/sales/by-hour").await;
+        hours.status == 200 && sum(&hours.json(), "revenue") == 1_400
+    };
+    node.wait_until("the view has both purchases", has_revenue).await;
+    let sold = node.get_json("/views/sales/best-sellers").await;
+    assert_eq!(sold, json!([{"sku": "tea", "sold": 4}]));
+    let has_abandoned = async || {
+        let carts = node.get_json("/views/sales/abandoned?before=9999999999999").await;
+        carts.as_array().is_some_and(|carts| carts.len() == 1 && carts[0]["cart"] == "3")
+    };
+    node.wait_until("the third cart is listed", has_abandoned).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statement_view_merges_the_events_of_two_types() {
+    let fixture = Fixture::new();
+    let node = fixture.start(&[]).await;
+    for name in ["account", "transfer"] {
+        deploy(&node, name, Build::CargoTarget).await;
+    }
+    deploy_view(&node, "transfer", "statement").await;
+    ok_json(&node.call("account/a", "deposit", &json!({"amount": 100})).await);
+    let order = json!({"from": "a", "to": "b", "amount": 30});
+    let started = node.call("transfer/1", "start", &order).await;
+    assert!(started.status.is_success(), "{}", started.text());
+    for (account, expected) in [
+        ("a", ["deposited", "transfer-started", "withdrawn"]),
+        ("b", ["deposited", "transfer-started", ""]),
+    ] {
+        let is_complete = async || {
+            let entries = node.get(&format!("/views/statement/of?account={account}")).await;
+            let entries = entries.json().as_array().cloned().unwrap_or_default();
+            let mut found: Vec<_> =
+                entries.iter().filter_map(|entry| entry["what"].as_str()).collect();
+            found.sort_unstable();
+            found.into_iter().eq(expected.into_iter().filter(|what| !what.is_empty()))
+        };
+        node.wait_until(&format!("the statement of {account} is complete"), is_complete).await;
+    }
+}
+
+/// The sum of a column.
+fn sum(rows: &Value, column: &str) -> u64 {
+    rows.as_array().into_iter().flatten().filter_map(|row| row[column].as_u64()).sum()
 }
 
 #[tokio::test(flavor = "multi_thread")]

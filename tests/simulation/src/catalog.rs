@@ -83,7 +83,7 @@ impl TypeCatalog for SimulatedCatalog {
                     component,
                     component_bytes: 32,
                     deployed_at: now,
-                    manifest,
+                    manifest: *manifest,
                 }))
             }
             TypeChange::Rollback { version, .. } if metadata.version(version).is_none() => {

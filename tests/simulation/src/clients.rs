@@ -207,6 +207,7 @@ impl Clients {
             15 | 16 => "send",
             18 => "set-timer",
             19 => "cancel-timer",
+            20 | 21 => "announce",
             12 => "look",
             13 => "refuse",
             14 if self.random.one_in(3) => "end",

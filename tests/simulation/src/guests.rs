@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use stead_model::{
-    Address, Command, Description, Event, Isolation, Manifest, Operation, Outcome, Rejection,
-    Retention, SnapshotPolicy, TypeVersion,
+    Address, Command, Description, Event, Manifest, Operation, Outcome, Rejection, Retention,
+    SnapshotPolicy, Subscription, TypeVersion,
 };
 use stead_node::INJECTED_PANIC;
 use stead_partition::{Deployment, GuestFault, Guests};
 
-use crate::test_entity::{COMMANDS, PANIC, QUERY, State, TRAP, TYPE};
+use crate::test_entity::{ANNOUNCED, COMMANDS, PANIC, QUERY, State, TRAP, TYPE};
 
 /// Runs the test entity.
 #[derive(Default)]
@@ -59,16 +59,20 @@ pub fn deployment(version: TypeVersion) -> Deployment<()> {
     }
 }
 
-/// The settings of the type: frequent snapshots, and few events kept behind them.
+/// The settings of the type: frequent snapshots, and few events kept behind them. It subscribes to events of its own.
 pub fn manifest() -> Manifest {
+    let announcements = Subscription {
+        source: TYPE.parse().expect("a type's name"),
+        events: [(ANNOUNCED.to_owned(), "put".to_owned())].into(),
+        key: Some("to".into()),
+        paused: false,
+        since: None,
+    };
     Manifest {
-        entity_type: TYPE.parse().expect("a type's name"),
-        isolation: Isolation::default(),
         snapshot: SnapshotPolicy { every_events: 12, every_bytes: 0 },
         retention: Retention { events_behind_snapshot: Some(4) },
-        internal_commands: Vec::new(),
-        http_hosts: Vec::new(),
-        routes: Vec::new(),
+        subscriptions: [("announcements".to_owned(), announcements)].into(),
+        ..Manifest::new(TYPE.parse().expect("a type's name"))
     }
 }
 

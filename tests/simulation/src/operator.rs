@@ -111,7 +111,7 @@ impl Operator {
         let Some(running) = &machine.running else { return };
         self.component = self.component.wrapping_add(1);
         let component = machine.components.upload(self.component);
-        let change = TypeChange::Deploy { component, manifest: manifest() };
+        let change = TypeChange::Deploy { component, manifest: manifest().into() };
         self.trace.note(format_args!("operator: deploy component {}", self.component));
         let (node, results, trace) =
             (Arc::clone(&running.node), Arc::clone(&self.results), self.trace.clone());

@@ -42,6 +42,8 @@ impl PlantedBug {
         (Self::Engine(EngineBug::MessagesBeforeCommit), "messages-before-commit"),
         (Self::Engine(EngineBug::EffectsCompletedEarly), "effects-completed-early"),
         (Self::Engine(EngineBug::MessageRepliesDeletedEarly), "message-replies-deleted-early"),
+        (Self::Engine(EngineBug::SubscriptionPositionOutdated), "subscription-position-outdated"),
+        (Self::Engine(EngineBug::SubscriptionPositionEarly), "subscription-position-early"),
         (Self::Cluster(ClusterBug::RefusedRetryIsFinal), "refused-retry-is-final"),
     ];
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use stead_api::QuorumRecoveryRequest;
-use stead_journal::{FeedFilter, StoreReader};
+use stead_journal::{FeedFilter, FeedLimits, StoreReader};
 use stead_model::{Address, EffectId, FeedPosition, NodeId, PartitionId, Random, SequenceNumber};
 
 use crate::{
@@ -359,7 +359,9 @@ impl World {
 /// Reads the events of a feed in small pages.
 fn read_feed(store: &StoreReader) -> Vec<(Address, SequenceNumber)> {
     let (mut events, mut after) = (Vec::new(), FeedPosition::default());
-    while let Ok(Some(page)) = store.feed(after, &FeedFilter::default(), 7, 1 << 20) {
+    while let Ok(Some(page)) =
+        store.feed(after, &FeedFilter::default(), FeedLimits::new(7, 1 << 20))
+    {
         let is_end = page.is_last && page.events.is_empty();
         events.extend(page.events.into_iter().map(|event| (event.address, event.event.sequence)));
         if is_end {

@@ -6,10 +6,11 @@ use stead_model::{Effect, Event, Lifecycle, Message, Outcome, Rejection, Timer};
 /// The type's name.
 pub const TYPE: &str = "thing";
 /// The type's commands.
-pub const COMMANDS: [&str; 11] = [
+pub const COMMANDS: [&str; 12] = [
     "put",
     "many",
     "send",
+    "announce",
     "set-timer",
     "cancel-timer",
     "look",
@@ -23,6 +24,8 @@ pub const COMMANDS: [&str; 11] = [
 pub const TRAP: &str = "trap";
 /// The command that panics the engine of its partition. Clients don't send it.
 pub const PANIC: &str = "panic";
+/// The event to which the type subscribes. It is sent to the entity that its field `to` names.
+pub const ANNOUNCED: &str = "announced";
 /// The type's query.
 pub const QUERY: &str = "show";
 
@@ -63,7 +66,7 @@ impl State {
     /// Handles a command, and applies its events.
     pub fn handle(&mut self, command: &str, body: &str) -> Result<Outcome, Rejection> {
         let events = match command {
-            "put" | "send" | "set-timer" | "cancel-timer" => 1,
+            "put" | "send" | "announce" | "set-timer" | "cancel-timer" => 1,
             "many" => 1 + body.len() as u64 % 5,
             "refuse" | TRAP => {
                 return Err(Rejection {
@@ -78,7 +81,10 @@ impl State {
         };
         let mut outcome = Outcome::default();
         for index in 0..events {
-            let event = Event { name: "said".into(), body: format!("{body}.{index}").into_bytes() };
+            let event = match command {
+                "announce" => Event { name: ANNOUNCED.into(), body: announcement(body) },
+                _ => Event { name: "said".into(), body: format!("{body}.{index}").into_bytes() },
+            };
             self.apply(&event);
             outcome.events.push(event);
         }
@@ -93,9 +99,18 @@ impl State {
     }
 }
 
+/// The body of an event to which the type subscribes.
+fn announcement(body: &str) -> Vec<u8> {
+    format!(r#"{{"to": "e{}", "text": "{body}"}}"#, number(body) / 2 % 3).into_bytes()
+}
+
+fn number(body: &str) -> u64 {
+    body.trim_start_matches('w').parse().unwrap_or_default()
+}
+
 /// The effect of a command. Half of the messages ask for a response.
 fn effect(command: &str, body: &str) -> Option<Effect> {
-    let number: u64 = body.trim_start_matches('w').parse().unwrap_or_default();
+    let number = number(body);
     let respond_with = if number.is_multiple_of(2) { r#""respond-with": "put","# } else { "" };
     let (to, timer, delay_ms) = (number / 2 % 3, number % 2, number * 37 % 3_000);
     let (kind, body) = match command {

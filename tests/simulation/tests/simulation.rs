@@ -8,15 +8,12 @@ use stead_simulation::{PlantedBug, RunOptions, check_engine_crash, find_bug, run
 /// The seeds that are run to find a bug.
 const BUG_SEEDS: Range<u64> = 1..301;
 /// Seeds that have found a bug. They are tried first, because these bugs need a long search from seed 1.
-const FINDING_SEEDS: [(&str, u64); 5] = [
-    ("durable-before-sync", 41),
+const FINDING_SEEDS: [(&str, u64); 4] = [
     ("failed-replica-keeps-running", 23),
-    ("message-replies-deleted-early", 38),
-    ("read-index-without-quorum", 120),
-    ("unservable-leadership-kept", 77),
+    ("proposal-term-ignored", 193),
+    ("read-index-without-quorum", 92),
+    ("vote-not-durable", 59),
 ];
-/// Bugs that need more seeds. `--planted-bug vote-not-durable --seeds 500` finds this one.
-const RARE_BUGS: [&str; 1] = ["vote-not-durable"];
 
 fn variable(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))
@@ -47,7 +44,7 @@ fn request_that_crashes_engines_spares_the_third() {
 #[test]
 fn planted_bugs_in_simulated_cluster_are_found() {
     let mut missed = Vec::new();
-    for bug in PlantedBug::all().filter(|bug| !RARE_BUGS.contains(&bug.to_string().as_str())) {
+    for bug in PlantedBug::all() {
         let known = FINDING_SEEDS.iter().find(|(name, _)| *name == bug.to_string());
         let found = known.and_then(|(_, seed)| find_bug(bug, *seed..seed + 1, 1));
         match found.or_else(|| find_bug(bug, BUG_SEEDS, 2)) {

@@ -1,7 +1,7 @@
 //! The payload limits between nodes: everything that one node may hold under its settings must
 //! be able to reach another.
 
-use stead_node::{NodeOptions, PAGE_BYTES_MAX};
+use stead_node::{NodeOptions, PAGE_BYTES_MAX, SUBSCRIBED_BYTES_MAX};
 use stead_transport::{Channel, ChannelLimits, PAYLOAD_BYTES_MAX, PerChannel};
 
 /// Room for names, addresses and lengths around the largest content.
@@ -34,8 +34,11 @@ pub fn channel_limits(options: &NodeOptions) -> Result<PerChannel<ChannelLimits>
 
 fn for_sizes(limits: SizeLimits) -> Result<PerChannel<ChannelLimits>, String> {
     let SizeLimits { batch, outcome, snapshot, body, reply } = limits;
-    // An almost full batch takes one more outcome, and the snapshot after it.
-    let entry = batch.saturating_add(outcome).saturating_add(snapshot);
+    // An almost full batch takes one more outcome, and the snapshot after it. Then come the messages of subscriptions,
+    // the last of which may have a whole outcome in base64.
+    let messages =
+        (SUBSCRIBED_BYTES_MAX as u64).saturating_add(outcome.saturating_add(outcome / 2));
+    let entry = batch.saturating_add(outcome).saturating_add(snapshot).saturating_add(messages);
     let event_page = (PAGE_BYTES_MAX as u64).saturating_add(outcome);
     let bytes_max = |channel| {
         let content = match channel {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use stead_api::{
     CallError, ClusterChangeError, CommandReply, DeadLetter, DeferredCommand, DeployError,
     DrainResponse, EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage, FeedQuery,
-    NodeCounters, TargetPlacement, TracedCommand, ViewError,
+    NodeCounters, SubscriptionStatus, TargetPlacement, TracedCommand, ViewError,
 };
 use stead_consensus::GroupStatus;
 use stead_model::{
@@ -47,6 +47,8 @@ pub enum Request {
     CancelTimer(Address, String),
     /// List dead letters of partitions that the receiver leads.
     DeadLetters { partitions: Vec<PartitionId>, count_max: u64 },
+    /// How far subscriptions have read the events of some partitions.
+    Subscriptions { partitions: Vec<PartitionId> },
     /// Drop a dead letter that the entity sent, or send it again.
     ResolveDeadLetter { from: Address, id: EffectId, is_retried: bool },
     /// List entities in partitions that the receiver leads.
@@ -113,6 +115,7 @@ pub enum Response {
     Timers(Result<Vec<EntityTimer>, CallError>),
     TimerCancelled(Result<bool, CallError>),
     DeadLetters(Result<Vec<DeadLetter>, CallError>),
+    Subscriptions(Result<Vec<SubscriptionStatus>, CallError>),
     DeadLetterResolved(Result<bool, CallError>),
     Entities(Result<Vec<EntityId>, CallError>),
     PlacementStep(Result<(), String>),

@@ -154,6 +154,11 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
                 Response::DeadLetters(letters.await)
             }
             .boxed(),
+            Request::Subscriptions { partitions } => async move {
+                let types = self.catalog.types();
+                Response::Subscriptions(self.entities.subscriptions(partitions, &types).await)
+            }
+            .boxed(),
             Request::ResolveDeadLetter { from, id, is_retried } => async move {
                 let resolved = self.entities.resolve_dead_letter(from, id, is_retried);
                 Response::DeadLetterResolved(resolved.await)

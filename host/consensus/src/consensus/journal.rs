@@ -82,6 +82,11 @@ impl Consensus {
         self.0.context.journal.apply_without_delay(partition, self.committed(partition));
     }
 
+    /// Applies all committed entries within some milliseconds, for subscriptions that wait for their events.
+    pub fn apply_for_subscriptions(&self, partition: PartitionId) {
+        self.0.context.journal.apply_for_subscriptions(partition, self.committed(partition));
+    }
+
     /// A reader of a partition's store.
     ///
     /// # Panics

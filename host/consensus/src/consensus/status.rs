@@ -69,7 +69,7 @@ impl Consensus {
     /// should accept no commands then, because it could not report their outcome.
     #[must_use]
     pub fn has_quorum(&self, partition: PartitionId) -> bool {
-        self.0.context.health.has_quorum(partition)
+        self.is_single_node() || self.0.context.health.has_quorum(partition)
     }
 
     /// Whether the log's disk has not responded for some seconds. The node gives up its leaderships,

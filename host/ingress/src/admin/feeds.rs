@@ -57,6 +57,7 @@ pub async fn list(
         after: position(selection.after.as_deref())?,
         types: types(selection.types.as_deref())?,
         count_max: selection.limit.unwrap_or(PAGE_SIZE_DEFAULT).clamp(1, PAGE_SIZE_MAX),
+        bytes_max: u64::MAX,
         wait_ms: 0,
         needs_read_index: false,
     };

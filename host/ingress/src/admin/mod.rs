@@ -14,6 +14,7 @@ mod feeds;
 mod health;
 mod origin;
 mod snapshots;
+mod subscriptions;
 mod timers;
 mod traces;
 mod types;
@@ -149,6 +150,7 @@ fn router(admin: AdminState) -> Router {
         .route("/entities/{type}/{id}/dead-letters/{letter}/retry", post(dead_letters::retry))
         .route("/entities/{type}/{id}/timers", get(timers::list))
         .route("/entities/{type}/{id}/timers/{name}", delete(timers::cancel))
+        .route("/subscriptions", get(subscriptions::list))
         .route("/views", get(views::list))
         .route("/views/{view}", put(views::deploy).delete(views::delete))
         .route("/views/{view}/query", post(views::query))
@@ -186,6 +188,7 @@ async fn unknown_route() -> Problem {
             "DELETE /entities/{type}/{id}/dead-letters/{letter}",
             "POST /entities/{type}/{id}/dead-letters/{letter}/retry",
             "DELETE /entities/{type}/{id}/timers/{name}",
+            "GET /subscriptions",
             "GET /views",
             "PUT, DELETE /views/{view}",
             "POST /views/{view}/query",

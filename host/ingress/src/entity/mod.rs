@@ -1,6 +1,6 @@
 //! The entity endpoints: commands and queries, at `/entities/…` and at custom routes.
 //!
-//! Queries of views are at `/views/…`, see [`view_queries`].
+//! Queries of views are at `/views/…`, see [`view_queries`], and events at `/events/…`, see [`public_events`].
 //!
 //! [`request`] handles a request: it resolves the [`target`], checks the [`headers`], reads the
 //! body, builds the [`argument`] and calls the service. The [`type_table`] caches what depends
@@ -12,6 +12,8 @@ mod custom_routes;
 mod deferred;
 mod headers;
 mod ingress_body;
+mod public_events;
+mod query_string;
 mod reply;
 mod request;
 mod target;
@@ -81,6 +83,8 @@ struct Ingress {
     phase: watch::Receiver<Phase>,
     /// Limits the clients that follow queries, so that connections remain for others.
     followers: Arc<Semaphore>,
+    /// Limits the clients that follow events.
+    event_followers: Arc<Semaphore>,
     /// Whether all clients are on this machine.
     is_loopback: bool,
 }
@@ -94,7 +98,17 @@ impl Ingress {
     ) -> Self {
         let (type_table, body_budget) = (Default::default(), BodyBudget::new(&options.bodies));
         let followers = Arc::new(Semaphore::new(options.connections.connections_max / 2));
-        Self { service, type_table, body_budget, options, phase, followers, is_loopback }
+        let event_followers = Arc::new(Semaphore::new(public_events::FOLLOWERS_MAX));
+        Self {
+            service,
+            type_table,
+            body_budget,
+            options,
+            phase,
+            followers,
+            event_followers,
+            is_loopback,
+        }
     }
 }
 
@@ -102,12 +116,14 @@ impl Handler for Ingress {
     type Body = IngressBody;
 
     async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Response<IngressBody> {
-        let response = match view_queries::query_path(request.uri().path()) {
-            Some(path) => view_queries::run(&self, &request, path).await,
-            None => {
-                let response = request::handle(&self, request).await;
-                response.map(|response| response.map(IngressBody::Complete))
-            }
+        let path = request.uri().path();
+        let response = if let Some(path) = view_queries::query_path(path) {
+            view_queries::run(&self, &request, path).await
+        } else if let Some(entity_type) = public_events::type_in_path(path) {
+            public_events::follow(&self, &request, entity_type).await
+        } else {
+            let response = request::handle(&self, request).await;
+            response.map(|response| response.map(IngressBody::Complete))
         };
         match response {
             Ok(response) => response,

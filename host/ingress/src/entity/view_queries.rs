@@ -10,8 +10,13 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header::CONTENT_T
 use stead_api::{LiveQuery, ViewQuery};
 use stead_model::{ViewName, ViewNameError};
 
-use super::{Ingress, ingress_body::IngressBody, target};
-use crate::{percent, problem::Problem, read_your_writes, server_sent_events, service_errors};
+use super::{Ingress, ingress_body::IngressBody, query_string, target};
+use crate::{
+    problem::Problem,
+    read_your_writes,
+    server_sent_events::{self, ServerSentEvent},
+    service_errors,
+};
 
 /// The prefix of the paths.
 const PREFIX: &str = "/views/";
@@ -44,7 +49,7 @@ pub async fn run<B>(
         return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", detail)
             .allow("GET, HEAD"));
     }
-    let arguments = arguments(request.uri().query().unwrap_or_default())?;
+    let arguments = query_string::pairs(request.uri().query().unwrap_or_default())?;
     let after = read_your_writes::entities(request.headers())?;
     if server_sent_events::is_accepted(request.headers()) && request.method() == Method::GET {
         if !after.is_empty() {
@@ -71,26 +76,9 @@ async fn follow(ingress: &Ingress, query: LiveQuery) -> Result<Response<IngressB
     let rows = rows.map(move |rows| {
         // Held until the client leaves.
         let _ = &permit;
-        rows.map_err(service_errors::view_problem)
+        rows.map(|rows| ServerSentEvent { id: None, data: Some(rows) })
+            .map_err(service_errors::view_problem)
     });
     let response = server_sent_events::response(rows, ingress.phase.clone());
     Ok(response.map(IngressBody::Streamed))
-}
-
-fn arguments(query: &str) -> Result<Vec<(String, String)>, Problem> {
-    let decode = |text| {
-        let decoded = percent::decode_form(text).map_err(|error| {
-            Problem::bad_request(
-                "malformed-argument",
-                format!("the query string {}", error.reason()),
-            )
-        });
-        decoded.map(std::borrow::Cow::into_owned)
-    };
-    let pairs = query.split('&').filter(|pair| !pair.is_empty());
-    let arguments = pairs.map(|pair| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        Ok((decode(name)?, decode(value)?))
-    });
-    arguments.collect()
 }

@@ -9,6 +9,7 @@
 //!   that, each of these changes may be undone.
 //! - After a failed sync, the state of all data written before it is unknown.
 
+mod direct_writer;
 mod real;
 #[cfg(feature = "simulation")]
 pub mod sim;
@@ -16,6 +17,9 @@ pub mod sim;
 use std::{fmt, io, sync::Arc};
 
 pub use real::RealDisk;
+
+/// The size of a sector, which a disk writes completely or not at all.
+pub(crate) const SECTOR_BYTES: u64 = 512;
 
 /// A disk. Paths have the form `name` or `directory/name`.
 pub trait Disk: fmt::Debug + Send + Sync {
@@ -102,6 +106,15 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
     /// # Errors
     /// The operating system's; some of the bytes may be written.
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
+
+    /// As [`Self::write`], without the operating system's page cache if possible. That makes the
+    /// next sync faster. Only whole sectors are written so.
+    ///
+    /// # Errors
+    /// Those of [`Self::write`].
+    fn write_direct(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.write(offset, bytes)
+    }
 
     /// Truncates the file, or extends it with zeros that take no space yet.
     ///

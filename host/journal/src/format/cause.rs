@@ -7,7 +7,7 @@ use stead_model::{
 
 use super::{
     Bytes16, DecodeError,
-    ids::{AddressRecord, EffectRecord, StreamRecord},
+    ids::{AddressRecord, EntryPlaceRecord, StreamRecord},
 };
 
 /// The id of a command, and its cause.
@@ -26,8 +26,8 @@ pub(crate) struct CauseRecord<'a> {
 enum RequestRecord<'a> {
     Caller(&'a str),
     Generated(Bytes16),
-    Message(StreamRecord, EffectRecord),
-    Timer { name: &'a str, set_by: EffectRecord, due: u64 },
+    Message(StreamRecord, EntryPlaceRecord),
+    Timer { name: &'a str, set_by: EntryPlaceRecord, due: u64 },
 }
 
 #[derive(Debug, Serialize, Deserialize)]

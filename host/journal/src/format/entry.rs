@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 use stead_model::{
-    Effect, EffectId, Entry, EntryId, Event, Item, Lifecycle, LogIndex, OutcomeItem, PartitionId,
-    RequestDigest, SequenceNumber, SnapshotItem, Term, TimestampMs, TypeVersion,
+    Effect, EffectId, Entry, EntryId, Event, EventMessage, Item, Lifecycle, LogIndex, OutcomeItem,
+    PartitionId, RequestDigest, SequenceNumber, SnapshotItem, Term, TimestampMs, TypeVersion,
 };
 
 use super::{
     Bytes, Bytes16, DecodeError,
-    cause::CauseRecord,
-    ids::{AddressRecord, EffectRecord, StreamRecord},
+    cause::{CauseRecord, TraceRecord},
+    ids::{AddressRecord, EntryPlaceRecord, StreamRecord},
 };
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ enum ItemRecord<'a> {
     Snapshot(SnapshotRecord<'a>),
     #[serde(borrow)]
     Members(Bytes<'a>),
-    CompletedEffects(Vec<EffectRecord>),
+    CompletedEffects(Vec<EntryPlaceRecord>),
     CompletedStream(StreamRecord, (u64, u64)),
     CancelledTimer(#[serde(borrow)] AddressRecord<'a>, &'a str),
     DeferredResult {
@@ -42,15 +42,30 @@ enum ItemRecord<'a> {
         expires: u64,
     },
     DeadLetter {
-        id: EffectRecord,
+        id: EntryPlaceRecord,
         reason: &'a str,
         #[serde(borrow)]
         response: Option<NamedRecord<'a>>,
     },
     ResolvedDeadLetter {
-        id: EffectRecord,
+        id: EntryPlaceRecord,
         is_retried: bool,
     },
+    SubscribedEvents {
+        subscription: &'a str,
+        position: EntryPlaceRecord,
+        #[serde(borrow)]
+        messages: Vec<EventMessageRecord<'a>>,
+    },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct EventMessageRecord<'a> {
+    #[serde(borrow)]
+    from: AddressRecord<'a>,
+    trace: TraceRecord,
+    #[serde(borrow)]
+    effect: NamedRecord<'a>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -134,9 +149,9 @@ fn item_record(item: &Item) -> ItemRecord<'_> {
             drop_events_through: snapshot.drop_events_through.map(SequenceNumber::get),
         }),
         Item::Membership(members) => ItemRecord::Members(Bytes(members)),
-        Item::CompletedEffects(effects) => {
-            ItemRecord::CompletedEffects(effects.iter().copied().map(EffectRecord::from).collect())
-        }
+        Item::CompletedEffects(effects) => ItemRecord::CompletedEffects(
+            effects.iter().copied().map(EntryPlaceRecord::from).collect(),
+        ),
         Item::CompletedStream(stream, before) => {
             let before = (before.term.get(), before.index.get());
             ItemRecord::CompletedStream((*stream).into(), before)
@@ -158,7 +173,28 @@ fn item_record(item: &Item) -> ItemRecord<'_> {
             }
         }
         Item::CancelledTimer(address, name) => ItemRecord::CancelledTimer(address.into(), name),
+        Item::SubscribedEvents { subscription, position, messages } => {
+            ItemRecord::SubscribedEvents {
+                subscription: subscription.as_str(),
+                position: (*position).into(),
+                messages: messages.iter().map(event_message_record).collect(),
+            }
+        }
     }
+}
+
+fn event_message_record(message: &EventMessage) -> EventMessageRecord<'_> {
+    let EventMessage { from, trace, effect } = message;
+    EventMessageRecord {
+        from: from.into(),
+        trace: (*trace).into(),
+        effect: named(&effect.kind, &effect.body),
+    }
+}
+
+fn event_message(record: EventMessageRecord<'_>) -> Result<EventMessage, DecodeError> {
+    let EventMessageRecord { from, trace, effect: message } = record;
+    Ok(EventMessage { from: from.try_into()?, trace: trace.into(), effect: effect(message) })
 }
 
 fn entry_id((term, index): (u64, u64)) -> EntryId {
@@ -241,6 +277,13 @@ fn item_of(record: ItemRecord<'_>) -> Result<Item, DecodeError> {
         }
         ItemRecord::CancelledTimer(address, name) => {
             Item::CancelledTimer(address.try_into()?, name.into())
+        }
+        ItemRecord::SubscribedEvents { subscription, position, messages } => {
+            Item::SubscribedEvents {
+                subscription: subscription.into(),
+                position: position.into(),
+                messages: messages.into_iter().map(event_message).collect::<Result<_, _>>()?,
+            }
         }
     })
 }

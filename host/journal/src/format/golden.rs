@@ -8,20 +8,20 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use stead_model::{
-    Address, Cause, Effect, EffectId, Entry, EntryId, Event, Item, Lifecycle, LogIndex, MessageId,
-    MessageStream, OutcomeItem, PartitionCount, PartitionId, RequestDigest, RequestId, Sender,
-    SequenceNumber, SnapshotItem, SpanId, Term, TimerId, TimestampMs, TraceContext, TraceId,
-    TypeVersion,
+    Address, Cause, Effect, EffectId, Entry, EntryId, Event, EventMessage, FeedPosition, Item,
+    Lifecycle, LogIndex, MessageId, MessageStream, OutcomeItem, PartitionCount, PartitionId,
+    RequestDigest, RequestId, Sender, SequenceNumber, SnapshotItem, SpanId, Term, TimerId,
+    TimestampMs, TraceContext, TraceId, TypeVersion,
 };
 
 use super::{
     Bytes, Kind,
     cause::CauseRecord,
     identity,
-    ids::AddressRecord,
+    ids::{AddressRecord, EntryPlaceRecord},
     record::{self, Record},
     seal,
-    segment::{GroupHeader, SECTOR_BYTES, SegmentHeader, encode_header},
+    segment::{GroupHeader, SegmentHeader, encode_header},
     store::{
         BlockChecksumsRow, DeadLetterRow, EffectRow, EntityRow, EventRow, MembershipRow,
         OutcomeRow, OutcomesRow, PurgeRow, ReplyRow, SnapshotRow, StateRow, TimerRow,
@@ -29,7 +29,7 @@ use super::{
     unseal,
 };
 use crate::{
-    disk::{Disk, sim::SimDisk},
+    disk::{Disk, SECTOR_BYTES, sim::SimDisk},
     log::{SegmentReader, SegmentWriter},
     options::Identity,
 };
@@ -98,6 +98,7 @@ decoded_text! {
     OutcomesRow<'_> => OutcomesRow<'a>,
     DeadLetterRow<'static> => DeadLetterRow<'a>,
     (u64, u64) => (u64, u64),
+    EntryPlaceRecord => EntryPlaceRecord,
     MembershipRow<'static> => MembershipRow<'a>,
     BlockChecksumsRow<'static> => BlockChecksumsRow<'a>
 }
@@ -191,6 +192,15 @@ fn complete_entry() -> Entry {
                 request_id: "deferred order-7".into(),
                 result: vec![0, 255],
                 expires_at: AT,
+            },
+            Item::SubscribedEvents {
+                subscription: "order/carts".into(),
+                position: FeedPosition { entry: ENTRY, number: 300 },
+                messages: vec![EventMessage {
+                    from: address("cart/é/42"),
+                    trace: TraceContext { trace_id: TraceId(NODE), parent: None, is_sampled: true },
+                    effect: Effect { kind: "message".into(), body: b"{}".to_vec() },
+                }],
             },
         ],
     }
@@ -379,8 +389,13 @@ fn store_rows_match_golden_files() {
     check_row("row-completed-stream", Kind::CompletedStream, &[7; 4], &(7, 1 << 40));
     let cart = AddressRecord { entity_type: "cart", id: "42" };
     let context = |parent| TraceContext { trace_id: TraceId(NODE), parent, is_sampled: true };
-    let effect =
-        EffectRow { from: cart, trace: context(None).into(), kind: "message", body: Bytes(b"{}") };
+    let effect = EffectRow {
+        from: cart,
+        trace: context(None).into(),
+        kind: "message",
+        body: Bytes(b"{}"),
+        subscription: Some("order/carts"),
+    };
     let timer = TimerRow {
         address: cart,
         trace: Some(context(Some(SpanId(300))).into()),
@@ -413,6 +428,8 @@ fn store_rows_match_golden_files() {
     check_row("row-dead-letter", Kind::DeadLetter, &[9; 20], &letter);
     check_row("row-timer", Kind::Timer, b"\0\0\0\0\0\0\0\x01key", &timer);
     check_row("row-effect", Kind::Effect, &[8; 20], &effect);
+    let position = EntryPlaceRecord::from(FeedPosition { entry: ENTRY, number: 300 });
+    check_row("row-subscription", Kind::Subscription, b"order/carts", &position);
     check_row("row-caller-reply", Kind::CallerReply, b"\0\0\0\0\0\0\0\x01key", &reply());
     let purge = PurgeRow { ordinal: 1_000, from: 1, through: 127 };
     check_row("row-purge", Kind::Purge, &[4; 8], &purge);

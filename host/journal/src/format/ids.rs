@@ -2,27 +2,43 @@
 
 use serde::{Deserialize, Serialize};
 use stead_model::{
-    Address, EffectId, EntityId, EntityType, EntryId, LogIndex, MessageStream, PartitionId, Term,
+    Address, EffectId, EntityId, EntityType, EntryId, FeedPosition, LogIndex, MessageStream,
+    PartitionId, Term,
 };
 
 use super::DecodeError;
 
+/// A place within a log entry: an effect, or a position in the feed.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct EffectRecord {
+pub(crate) struct EntryPlaceRecord {
     term: u64,
     index: u64,
     number: u32,
 }
 
-impl From<EffectId> for EffectRecord {
+impl From<EffectId> for EntryPlaceRecord {
     fn from(id: EffectId) -> Self {
         let EntryId { term, index } = id.entry;
         Self { term: term.get(), index: index.get(), number: id.number }
     }
 }
 
-impl From<EffectRecord> for EffectId {
-    fn from(record: EffectRecord) -> Self {
+impl From<EntryPlaceRecord> for EffectId {
+    fn from(record: EntryPlaceRecord) -> Self {
+        let entry = EntryId { term: Term(record.term), index: LogIndex(record.index) };
+        Self { entry, number: record.number }
+    }
+}
+
+impl From<FeedPosition> for EntryPlaceRecord {
+    fn from(position: FeedPosition) -> Self {
+        let EntryId { term, index } = position.entry;
+        Self { term: term.get(), index: index.get(), number: position.number }
+    }
+}
+
+impl From<EntryPlaceRecord> for FeedPosition {
+    fn from(record: EntryPlaceRecord) -> Self {
         let entry = EntryId { term: Term(record.term), index: LogIndex(record.index) };
         Self { entry, number: record.number }
     }

@@ -55,6 +55,7 @@ pub(crate) enum Kind {
     Timer = 23,
     DeadLetter = 24,
     Outcomes = 25,
+    Subscription = 26,
     /// Rows that are sent to another node; never on disk.
     Rows = 19,
 }

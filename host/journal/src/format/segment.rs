@@ -19,10 +19,7 @@ use serde::{Deserialize, Serialize};
 use stead_model::{EntryId, LogIndex, PartitionId, Term};
 
 use super::{Bytes16, DecodeError, Kind, seal, unseal};
-
-/// The size of a sector, which a disk writes completely or not at all. Groups begin at multiples
-/// of it.
-pub(crate) const SECTOR_BYTES: u64 = 512;
+use crate::disk::SECTOR_BYTES;
 
 const MAGIC: &[u8; 8] = b"STEADLOG";
 /// The size of the magic number and the header's length.

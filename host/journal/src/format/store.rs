@@ -115,6 +115,8 @@ pub(crate) struct EffectRow<'a> {
     pub(crate) kind: &'a str,
     #[serde(borrow)]
     pub(crate) body: Bytes<'a>,
+    /// Set for a message that an event causes through a subscription.
+    pub(crate) subscription: Option<&'a str>,
 }
 
 /// A message whose receiver kept failing.

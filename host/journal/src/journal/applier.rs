@@ -21,6 +21,8 @@ const BACKLOG_MAX: usize = 32_768;
 const BACKLOG_BYTES_MAX: usize = 64 << 20;
 /// The delay before entries are retried, if a checkpoint of their store is in progress.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
+/// The maximum delay before entries are applied that subscriptions wait for. It lets them share a transaction.
+const SUBSCRIBED_DELAY: Duration = Duration::from_millis(20);
 /// The maximum number of entries in one transaction.
 const TRANSACTION_ENTRIES_MAX: usize = 4_096;
 
@@ -33,6 +35,9 @@ struct Queue {
     /// Partitions that a caller waits for, and the index up to which their entries are applied
     /// without delay.
     urgent: BTreeMap<PartitionId, LogIndex>,
+    /// Partitions whose entries become urgent at `subscription_deadline`.
+    subscribed: BTreeMap<PartitionId, LogIndex>,
+    subscription_deadline: Option<Instant>,
     closing: bool,
 }
 
@@ -75,13 +80,25 @@ impl Queue {
         taken
     }
 
+    /// Makes the entries urgent that subscriptions wait for.
+    fn make_subscribed_urgent(&mut self) {
+        self.subscription_deadline = None;
+        for (partition, through) in std::mem::take(&mut self.subscribed) {
+            self.add_urgent(partition, through);
+        }
+    }
+
+    fn add_urgent(&mut self, partition: PartitionId, through: LogIndex) {
+        let urgent = self.urgent.entry(partition).or_default();
+        *urgent = through.max(*urgent);
+    }
+
     /// Puts entries back that were taken last. They are urgent now, because they have waited already.
     fn put_back(&mut self, entries: Vec<Arc<Entry>>) {
         self.since.get_or_insert_with(Instant::now);
         self.bytes += entries.iter().map(|entry| memory_bytes(entry)).sum::<usize>();
         for entry in entries.into_iter().rev() {
-            let urgent = self.urgent.entry(entry.partition).or_default();
-            *urgent = entry.index.max(*urgent);
+            self.add_urgent(entry.partition, entry.index);
             self.entries.push_front(entry);
         }
     }
@@ -151,12 +168,25 @@ impl Applier {
 
     /// Applies a partition's entries up to an index as soon as they are durable and committed.
     pub(super) fn apply_without_delay(&self, partition: PartitionId, through: LogIndex) {
-        let mut queue = lock(&self.queue);
-        let urgent = queue.urgent.entry(partition).or_default();
-        *urgent = through.max(*urgent);
-        drop(queue);
+        lock(&self.queue).add_urgent(partition, through);
         self.wake.notify_one();
         self.runtime.schedule(BackgroundTask::Apply);
+    }
+
+    /// Applies a partition's entries up to an index within some milliseconds, for subscriptions that wait for them.
+    pub(super) fn apply_for_subscriptions(&self, partition: PartitionId, through: LogIndex) {
+        let is_first = {
+            let mut queue = lock(&self.queue);
+            let subscribed = queue.subscribed.entry(partition).or_default();
+            *subscribed = through.max(*subscribed);
+            let is_first = queue.subscription_deadline.is_none();
+            queue.subscription_deadline.get_or_insert_with(|| Instant::now() + SUBSCRIBED_DELAY);
+            is_first
+        };
+        if is_first {
+            self.wake.notify_one();
+            self.runtime.schedule(BackgroundTask::Apply);
+        }
     }
 
     /// Applies one batch, if a simulation runs the applier.
@@ -164,6 +194,7 @@ impl Applier {
         let step = |worker: &mut ApplyWorker| {
             let (entries, has_more) = {
                 let mut queue = lock(&self.queue);
+                queue.make_subscribed_urgent();
                 let urgent = queue.take_urgent();
                 let entries = if urgent.is_empty() { queue.take_all() } else { urgent };
                 (entries, !queue.entries.is_empty())
@@ -194,8 +225,8 @@ impl Applier {
         }
     }
 
-    /// Waits for the next batch: urgent entries at once, the others after `delay`. Returns `None`
-    /// when the applier is closed.
+    /// Waits for the next batch: urgent entries at once, those that subscriptions wait for after
+    /// [`SUBSCRIBED_DELAY`], and the others after `delay`. Returns `None` when the applier is closed.
     fn wait_for_batch(&self, delay: Duration) -> Option<Vec<Arc<Entry>>> {
         let mut queue = lock(&self.queue);
         let entries = loop {
@@ -206,7 +237,11 @@ impl Applier {
                 queue = self.wake.wait(queue).unwrap_or_else(PoisonError::into_inner);
                 continue;
             };
-            let waited = since.elapsed();
+            let now = Instant::now();
+            if queue.subscription_deadline.is_some_and(|at| at <= now) {
+                queue.make_subscribed_urgent();
+            }
+            let waited = now.saturating_duration_since(since);
             // Urgent entries come first, but can't delay the others for ever.
             if queue.is_batch_full() || waited >= delay * 2 {
                 break queue.take_all();
@@ -218,10 +253,11 @@ impl Applier {
             if waited >= delay {
                 break queue.take_all();
             }
-            let (woken, _) = self
-                .wake
-                .wait_timeout(queue, delay - waited)
-                .unwrap_or_else(PoisonError::into_inner);
+            let subscribed =
+                queue.subscription_deadline.map(|at| at.saturating_duration_since(now));
+            let left = (delay - waited).min(subscribed.unwrap_or(delay));
+            let (woken, _) =
+                self.wake.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner);
             queue = woken;
         };
         Some(entries)

@@ -201,6 +201,11 @@ impl Journal {
         self.0.applier.apply_without_delay(partition, through);
     }
 
+    /// Applies a partition's entries up to an index within some milliseconds after they are committed and durable.
+    pub fn apply_for_subscriptions(&self, partition: PartitionId, through: LogIndex) {
+        self.0.applier.apply_for_subscriptions(partition, through);
+    }
+
     /// A reader of a partition's store.
     #[must_use]
     pub fn reader(&self, partition: PartitionId) -> StoreReader {

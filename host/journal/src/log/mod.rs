@@ -115,6 +115,9 @@ pub(crate) fn memory_bytes(entry: &Entry) -> usize {
             128 + reason.len() + response.as_ref().map_or(0, |effect| effect.body.len())
         }
         Item::ResolvedDeadLetter { .. } => 32,
+        Item::SubscribedEvents { messages, .. } => {
+            64 + messages.iter().map(|message| 256 + message.effect.body.len()).sum::<usize>()
+        }
     });
     64 + items.sum::<usize>()
 }

@@ -7,14 +7,13 @@ use stead_model::{Entry, PartitionId};
 use super::Extent;
 use crate::{
     JournalError,
-    disk::{Disk, DiskFile},
+    disk::{Disk, DiskFile, SECTOR_BYTES},
     format::{
         DecodeError,
         record::{self, Record},
         segment::{
             GROUP_HEADER_BYTES, GROUP_MAGIC_BYTES as GROUP_MAGIC, GroupHeader, PRELUDE_BYTES,
-            RECORD_PREFIX_BYTES, SECTOR_BYTES, SegmentHeader, TRAILER_BYTES, decode_header,
-            header_length,
+            RECORD_PREFIX_BYTES, SegmentHeader, TRAILER_BYTES, decode_header, header_length,
         },
     },
 };

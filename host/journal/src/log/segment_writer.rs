@@ -5,9 +5,9 @@ use std::sync::Arc;
 use super::SegmentScan;
 use crate::{
     JournalError,
-    disk::{Disk, DiskFile},
+    disk::{Disk, DiskFile, SECTOR_BYTES},
     format::segment::{
-        GroupHeader, RECORD_PREFIX_BYTES, SECTOR_BYTES, SegmentHeader, encode_header, group_bytes,
+        GroupHeader, RECORD_PREFIX_BYTES, SegmentHeader, encode_header, group_bytes,
     },
 };
 
@@ -176,7 +176,7 @@ impl SegmentWriter {
             written = end.saturating_add(WRITE_AHEAD_BYTES).min(self.bytes_max).max(end);
             buffer.resize(buffer.len() + usize::try_from(written - end).unwrap_or(0), 0);
         }
-        if let Err(error) = self.file.write(self.end, buffer) {
+        if let Err(error) = self.file.write_direct(self.end, buffer) {
             return Err(self.undo_write(&error, buffer.len()));
         }
         self.file

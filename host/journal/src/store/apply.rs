@@ -55,6 +55,7 @@ pub(super) struct ApplyTransaction<'t> {
     pub(super) traces: Table<'t, TraceKey, ()>,
     pub(super) timers: Table<'t, (u64, &'static str), &'static [u8]>,
     pub(super) due_timers: Table<'t, (u64, u64, &'static str), ()>,
+    pub(super) subscriptions: Table<'t, &'static str, &'static [u8]>,
     /// The approximate number of written bytes.
     pub(super) bytes: u64,
     /// The membership, if an entry of this transaction changed it.
@@ -87,6 +88,7 @@ impl<'t> ApplyTransaction<'t> {
             traces: transaction.open_table(tables::TRACES)?,
             timers: transaction.open_table(tables::TIMERS)?,
             due_timers: transaction.open_table(tables::DUE_TIMERS)?,
+            subscriptions: transaction.open_table(tables::SUBSCRIPTIONS)?,
             bytes: 0,
             membership: None,
         })
@@ -155,6 +157,15 @@ impl<'t> ApplyTransaction<'t> {
                     if let Some(entity) = self.load_entity(address)? {
                         self.remove_timer(entity.row.ordinal, name)?;
                     }
+                }
+                Item::SubscribedEvents { subscription, position, messages } => {
+                    self.add_subscribed_events(
+                        entry_id,
+                        &mut effects,
+                        subscription,
+                        *position,
+                        messages,
+                    )?;
                 }
             }
         }

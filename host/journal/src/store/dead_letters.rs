@@ -2,7 +2,8 @@
 
 use redb::{ReadTransaction, ReadableTable};
 use stead_model::{
-    Address, Effect, EffectId, EntryId, OutgoingRequest, Rejection, TimestampMs, TraceContext,
+    Address, Effect, EffectId, EntryId, OutgoingRequest, Rejection, SubscriptionId, TimestampMs,
+    TraceContext,
 };
 
 use super::{
@@ -27,6 +28,8 @@ pub struct StoredDeadLetter {
     pub trace: TraceContext,
     /// The message.
     pub effect: Effect,
+    /// Set for a message that an event causes through a subscription.
+    pub subscription: Option<SubscriptionId>,
     /// When it became a dead letter.
     pub at: TimestampMs,
     /// The last error.
@@ -48,7 +51,7 @@ impl ApplyTransaction<'_> {
         };
         if let Some(response) = response {
             let message = effects::decode(id, &effect)?;
-            effect = effects::encode(id, &message.from, message.trace, response);
+            effect = effects::encode(id, &message.from, message.trace, response, None);
         }
         let row = DeadLetterRow { at: at.get(), reason, effect: Bytes(&effect) };
         let sealed = seal(Kind::DeadLetter, &tables::effect_key_bytes(key), &row);
@@ -75,7 +78,10 @@ impl ApplyTransaction<'_> {
             false => dropped_response(&letter.from, &letter.effect),
         };
         let new = EffectId { entry, number: RESOLVED_FROM + nth };
-        effect.map_or(Ok(()), |effect| self.insert_effect(new, &letter.from, letter.trace, &effect))
+        let subscription = letter.subscription.as_ref();
+        effect.map_or(Ok(()), |effect| {
+            self.insert_effect(new, &letter.from, letter.trace, &effect, subscription)
+        })
     }
 }
 
@@ -128,12 +134,13 @@ fn decode(id: EffectId, sealed: &[u8]) -> Result<StoredDeadLetter, StoreError> {
     let row: DeadLetterRow<'_> = unseal(Kind::DeadLetter, &key, sealed).map_err(|error| {
         StoreError::Decode { table: "dead-letters", key: id.to_string(), error }
     })?;
-    let StoredEffect { from, trace, effect, .. } = effects::decode(id, row.effect.0)?;
+    let StoredEffect { from, trace, effect, subscription, .. } = effects::decode(id, row.effect.0)?;
     Ok(StoredDeadLetter {
         id,
         from,
         trace,
         effect,
+        subscription,
         at: TimestampMs(row.at),
         reason: row.reason.to_owned(),
     })

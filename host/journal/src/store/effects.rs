@@ -4,7 +4,8 @@ use std::ops::Bound;
 
 use redb::ReadTransaction;
 use stead_model::{
-    Address, Effect, EffectId, EntryId, OutcomeItem, Timer, TimestampMs, TraceContext,
+    Address, Effect, EffectId, EntryId, OutcomeItem, SubscriptionId, Timer, TimestampMs,
+    TraceContext,
 };
 
 use super::{StoreError, apply::ApplyTransaction, tables};
@@ -21,6 +22,8 @@ pub struct StoredEffect {
     pub trace: TraceContext,
     /// The effect.
     pub effect: Effect,
+    /// Set for a message that an event causes through a subscription.
+    pub subscription: Option<SubscriptionId>,
 }
 
 impl ApplyTransaction<'_> {
@@ -40,7 +43,7 @@ impl ApplyTransaction<'_> {
             let id = EffectId { entry, number: *number };
             *number += 1;
             if !Timer::is_changed_by(effect) {
-                self.insert_effect(id, &outcome.address, trace, effect)?;
+                self.insert_effect(id, &outcome.address, trace, effect, None)?;
             } else if !outcome.lifecycle.is_deleted() {
                 self.change_timer(at, id, &outcome.address, trace, effect)?;
             }
@@ -54,8 +57,9 @@ impl ApplyTransaction<'_> {
         from: &Address,
         trace: TraceContext,
         effect: &Effect,
+        subscription: Option<&SubscriptionId>,
     ) -> Result<(), StoreError> {
-        let sealed = encode(id, from, trace, effect);
+        let sealed = encode(id, from, trace, effect, subscription);
         self.bytes += sealed.len() as u64 + 20;
         self.effects.insert(tables::effect_key(id), sealed.as_slice())?;
         Ok(())
@@ -68,12 +72,14 @@ pub(super) fn encode(
     from: &Address,
     trace: TraceContext,
     effect: &Effect,
+    subscription: Option<&SubscriptionId>,
 ) -> Vec<u8> {
     let row = EffectRow {
         from: from.into(),
         trace: trace.into(),
         kind: &effect.kind,
         body: Bytes(&effect.body),
+        subscription: subscription.map(SubscriptionId::as_str),
     };
     seal(Kind::Effect, &tables::effect_key_bytes(tables::effect_key(id)), &row)
 }
@@ -121,5 +127,6 @@ pub(super) fn decode(id: EffectId, sealed: &[u8]) -> Result<StoredEffect, StoreE
         from: row.from.try_into().map_err(error)?,
         trace: row.trace.into(),
         effect: Effect { kind: row.kind.to_owned(), body: row.body.0.to_vec() },
+        subscription: row.subscription.map(SubscriptionId::from),
     })
 }

@@ -16,8 +16,24 @@ use crate::format::{
     unseal,
 };
 
-/// How many log entries are searched for matching events at once.
-const SEARCHED_ENTRIES_MAX: usize = 10_000;
+/// How much of a feed is read at once. At least one event is returned if there is one in the searched entries.
+#[derive(Debug, Clone, Copy)]
+pub struct FeedLimits {
+    /// The most events.
+    pub events: usize,
+    /// About the most bytes of events.
+    pub bytes: usize,
+    /// The most log entries that are searched for events.
+    pub entries: usize,
+}
+
+impl FeedLimits {
+    /// Limits for readers that may take some milliseconds.
+    #[must_use]
+    pub fn new(events: usize, bytes: usize) -> Self {
+        Self { events, bytes, entries: 10_000 }
+    }
+}
 
 /// Selects events of a feed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,22 +75,24 @@ pub struct FeedPage {
 }
 
 /// Reads the events after a position. Returns `None` if the log doesn't have that position any more,
-/// because its entry was lost with a quorum. Returns at most `count_max` events and about `bytes_max`, but
-/// at least one.
+/// because its entry was lost with a quorum.
 pub(super) fn read(
     read: &ReadTransaction,
     after: FeedPosition,
     filter: &FeedFilter,
-    count_max: usize,
-    bytes_max: usize,
+    limits: FeedLimits,
 ) -> Result<Option<FeedPage>, StoreError> {
     let (outcomes, events) = (read.open_table(tables::OUTCOMES)?, read.open_table(tables::EVENTS)?);
+    if after == FeedPosition::END {
+        let position = end(&outcomes)?;
+        return Ok(Some(FeedPage { position, is_last: true, ..FeedPage::default() }));
+    }
     let mut page = FeedPage { position: after, ..FeedPage::default() };
     let (mut bytes, mut first_stored) = (0, HashMap::new());
     if is_lost(read, &outcomes, after.entry)? {
         return Ok(None);
     }
-    for row in outcomes.range(after.entry.index.get()..)?.take(SEARCHED_ENTRIES_MAX) {
+    for row in outcomes.range(after.entry.index.get()..)?.take(limits.entries) {
         let (index, sealed) = row?;
         let index = index.value();
         let row = outcomes::decode(index, sealed.value())?;
@@ -107,8 +125,8 @@ pub(super) fn read(
                 let event = reader::decode_event(&address, ordinal, sequence, sealed.value())?;
                 let event = reader::stored_event(sequence, &event, Some(cause.clone()));
                 let size = event.name.len() + event.body.len();
-                if page.events.len() >= count_max
-                    || (bytes + size > bytes_max && !page.events.is_empty())
+                if page.events.len() >= limits.events
+                    || (bytes + size > limits.bytes && !page.events.is_empty())
                 {
                     return Ok(Some(page));
                 }
@@ -123,6 +141,15 @@ pub(super) fn read(
     let searched_through = page.position.entry.index.get();
     page.is_last = outcomes.range(searched_through + 1..)?.next().is_none();
     Ok(Some(page))
+}
+
+/// The position after the last event.
+fn end(outcomes: &ReadOnlyTable<u64, &'static [u8]>) -> Result<FeedPosition, StoreError> {
+    let Some(row) = outcomes.range(0..)?.next_back() else { return Ok(FeedPosition::default()) };
+    let (index, sealed) = row?;
+    let row = outcomes::decode(index.value(), sealed.value())?;
+    let entry = EntryId { term: Term(row.term), index: LogIndex(index.value()) };
+    Ok(FeedPosition { entry, number: row.outcomes.iter().map(|outcome| outcome.events).sum() })
 }
 
 /// Whether the log has another entry at this index, or will have one.

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use redb::{ReadableDatabase, ReadableTableMetadata};
 use stead_model::{
     Address, EffectId, EntityId, EntityType, Event, FeedPosition, MessageId, RequestDigest,
-    RequestId, SequenceNumber, TimestampMs, TraceId, TypeVersion,
+    RequestId, SequenceNumber, SubscriptionId, TimestampMs, TraceId, TypeVersion,
 };
 
 use super::{
-    CausingCommand, FeedFilter, FeedPage, Store, StoreError, StoredDeadLetter, StoredEffect,
-    StoredTimer, TracedOutcome, apply::last_sequence, dead_letters, effects, feed, message_replies,
-    outcomes::CauseReader, tables, timers, traces,
+    CausingCommand, FeedFilter, FeedLimits, FeedPage, Store, StoreError, StoredDeadLetter,
+    StoredEffect, StoredTimer, TracedOutcome, apply::last_sequence, dead_letters, effects, feed,
+    message_replies, outcomes::CauseReader, subscriptions, tables, timers, traces,
 };
 use crate::{
     JournalError,
@@ -327,7 +327,7 @@ impl StoreReader {
     }
 
     /// The events after a position of the partition's feed. `None` if the position was lost with a
-    /// quorum. Returns at most `count_max` events and about `bytes_max`, but at least one.
+    /// quorum.
     ///
     /// # Errors
     /// As [`Self::entity`].
@@ -335,10 +335,20 @@ impl StoreReader {
         &self,
         after: FeedPosition,
         filter: &FeedFilter,
-        count_max: usize,
-        bytes_max: usize,
+        limits: FeedLimits,
     ) -> Result<Option<FeedPage>, JournalError> {
-        self.read(|read| feed::read(read, after, filter, count_max, bytes_max))
+        self.read(|read| feed::read(read, after, filter, limits))
+    }
+
+    /// Where a subscription continues reading the feed.
+    ///
+    /// # Errors
+    /// As [`Self::entity`].
+    pub fn subscription_position(
+        &self,
+        subscription: &SubscriptionId,
+    ) -> Result<FeedPosition, JournalError> {
+        self.read(|read| subscriptions::position(read, subscription))
     }
 
     /// The outcomes that belong to one of the traces, in the order of the log.

@@ -41,6 +41,10 @@ pub(super) const TIMERS: TableDefinition<(u64, &str), &[u8]> = TableDefinition::
 pub(super) const DUE_TIMERS: TableDefinition<(u64, u64, &str), ()> =
     TableDefinition::new("due-timers");
 
+/// The positions of subscriptions in the feed, by id.
+pub(super) const SUBSCRIPTIONS: TableDefinition<&str, &[u8]> =
+    TableDefinition::new("subscriptions");
+
 /// Creates all tables, so that readers never miss one.
 pub(super) fn create_all(write: &WriteTransaction) -> Result<(), StoreError> {
     write.open_table(STATE)?;
@@ -60,6 +64,7 @@ pub(super) fn create_all(write: &WriteTransaction) -> Result<(), StoreError> {
     write.open_table(TRACES)?;
     write.open_table(TIMERS)?;
     write.open_table(DUE_TIMERS)?;
+    write.open_table(SUBSCRIPTIONS)?;
     Ok(())
 }
 

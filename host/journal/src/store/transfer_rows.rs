@@ -32,7 +32,7 @@ const MESSAGE_REPLIES: u8 = 10;
 /// The number of the table `completed-streams`.
 const COMPLETED_STREAMS: u8 = 11;
 /// The number of tables.
-pub(super) const TABLE_COUNT: u8 = 17;
+pub(super) const TABLE_COUNT: u8 = 18;
 
 /// The error for a key that can't be decoded.
 fn invalid_key(table: &'static str) -> StoreError {
@@ -193,6 +193,13 @@ pub(super) fn read(
             trace_key,
             |()| Vec::new()
         ),
+        17 => read!(
+            tables::SUBSCRIPTIONS,
+            &str,
+            |key: &str| key.as_bytes().to_vec(),
+            |bytes| text(bytes, 0),
+            value_bytes
+        ),
         _ => Ok(false),
     }
 }
@@ -249,6 +256,7 @@ pub(super) fn write(
         14 => write!(tables::DEAD_LETTERS, effect_key(key, 0), value),
         15 => write!(tables::OUTCOMES, number(key, 0), value),
         16 => write!(tables::TRACES, trace_key(key), ()),
+        17 => write!(tables::SUBSCRIPTIONS, text(key, 0), value),
         other => {
             let reason = format!("a row belongs to the unknown table {other}");
             return Err(StoreError::Corrupted { location: "the received rows".into(), reason });

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stead_journal::{CausingCommand, FeedFilter, FeedPage};
+use stead_journal::{CausingCommand, FeedFilter, FeedLimits, FeedPage};
 use stead_model::{
     Address, Cause, Effect, EntryId, Event, FeedPosition, Item, Lifecycle, LogIndex, MessageId,
     MessageStream, OutcomeItem, RequestDigest, RequestId, Sender, SequenceNumber, SnapshotItem,
@@ -51,8 +51,11 @@ impl Outcomes {
 
 fn feed(harness: &Harness, after: FeedPosition, types: &[&str], count_max: usize) -> FeedPage {
     let types: BTreeSet<_> = types.iter().map(|name| name.parse().expect("a type")).collect();
-    let page =
-        harness.journal.reader(PARTITION).feed(after, &FeedFilter { types }, count_max, 1 << 20);
+    let page = harness.journal.reader(PARTITION).feed(
+        after,
+        &FeedFilter { types },
+        FeedLimits::new(count_max, 1 << 20),
+    );
     page.expect("readable").expect("the position exists")
 }
 
@@ -113,7 +116,7 @@ fn feed_position_of_another_term_is_lost() {
         harness
             .journal
             .reader(PARTITION)
-            .feed(after, &FeedFilter::default(), 9, 9)
+            .feed(after, &FeedFilter::default(), FeedLimits::new(9, 9))
             .expect("readable")
     };
     for (term, index) in [(3, 1), (1, 2), (1, 3), (2, 9)] {

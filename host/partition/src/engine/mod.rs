@@ -69,8 +69,8 @@ impl<G, S, C> EngineContext<'_, G, S, C> {
     }
 
     fn apply_soon(&mut self) {
-        if !matches!(self.actions.last(), Some(Action::ApplySoon)) {
-            self.actions.push(Action::ApplySoon);
+        if !matches!(self.actions.last(), Some(Action::ApplyWithoutDelay)) {
+            self.actions.push(Action::ApplyWithoutDelay);
         }
     }
 }
@@ -159,7 +159,7 @@ impl<G: Guests, C> Engine<G, C> {
                 for (caller, response) in self.batches.commit(through) {
                     cx.respond(caller, response);
                 }
-                // An earlier `ApplySoon` did not cover these batches: they were not
+                // An earlier `ApplyWithoutDelay` did not cover these batches: they were not
                 // committed yet.
                 if !self.awaiting_store.is_empty() || self.snapshot_caller_awaits_store() {
                     cx.apply_soon();
@@ -273,7 +273,8 @@ impl<G: Guests, C> Engine<G, C> {
             || ((self.batches.open_items() > 0 || self.appends_empty_batch) && can_append)
     }
 
-    fn append_open_batch<S>(&mut self, cx: &mut EngineContext<'_, G, S, C>) {
+    /// Appends the open batch, unless too many are in flight.
+    pub(crate) fn append_open_batch<S>(&mut self, cx: &mut EngineContext<'_, G, S, C>) {
         if self.batches.in_flight() >= self.config.in_flight_max {
             return;
         }

@@ -41,6 +41,7 @@ fn effect(index: u64, from: &str, to: &str, respond_with: Option<&str>) -> Pendi
         from: address(from),
         trace: trace(),
         effect: Effect { kind: Message::KIND.into(), body: body.into_bytes() },
+        subscription: None,
     }
 }
 
@@ -328,6 +329,24 @@ fn http_requests_of_an_entity_to_one_host_are_sent_in_order() {
 }
 
 #[test]
+fn failing_webhook_delays_neither_the_entity_nor_other_subscriptions() {
+    let mut outbox = outbox(LIMITS);
+    let webhook: SubscriptionId = "thing/hook".into();
+    for index in 1..=8 {
+        let subscription = Some(webhook.clone());
+        outbox.add(PendingEffect { subscription, ..http_effect(index, "") });
+    }
+    let (_, event) = send_http(&mut outbox, NOW).expect("the first event");
+    outbox.finish(event, Err(SendError::Receiver("down".into())), NOW);
+    assert_eq!(send_http(&mut outbox, NOW), None, "the next event waits");
+    outbox.add(http_effect(9, ""));
+    assert_eq!(send_http(&mut outbox, NOW).expect("the entity's request").0, "/9");
+    // The webhook has a quarter of the outbox.
+    assert!(!outbox.accepts_events_of(&webhook));
+    assert!(outbox.accepts_events_of(&"thing/others".into()));
+}
+
+#[test]
 fn http_request_is_repeated_for_the_given_time() {
     for (respond_with, is_dead_letter) in [(r#", "respond-with": "done""#, false), ("", true)] {
         let mut outbox = outbox(LIMITS);
@@ -354,4 +373,25 @@ fn http_request_is_repeated_for_the_given_time() {
         let [completed] = outbox.take_unrecorded().try_into().expect("one effect");
         assert_eq!(completed.dead_letter.is_some(), is_dead_letter);
     }
+}
+
+/// Nobody else would learn that a subscriber has rejected an event.
+#[test]
+fn event_that_its_subscriber_rejects_becomes_a_dead_letter() {
+    let mut outbox = outbox(LIMITS);
+    outbox.add(PendingEffect {
+        subscription: Some("thing/others".into()),
+        ..effect(1, "a", "b", None)
+    });
+    outbox.add(effect(2, "a", "c", None));
+    for (_, id) in send(&mut outbox, NOW) {
+        let rejection =
+            Rejection { status: 400, code: "c".into(), message: "m".into(), details: None };
+        outbox.finish(id, Ok(Message::encode_result(&Err(rejection))), NOW);
+    }
+    assert!(outbox.must_record(NOW), "later events to this receiver wait for it");
+    let completed = outbox.take_unrecorded();
+    let letters = completed.iter().map(|effect| (effect.id.entry.index.get(), &effect.dead_letter));
+    let letters: Vec<_> = letters.map(|(index, letter)| (index, letter.is_some())).collect();
+    assert_eq!(letters, [(1, true), (2, false)]);
 }

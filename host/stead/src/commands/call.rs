@@ -64,6 +64,9 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         Some(key) if error.exit_code == ExitCode::OutcomeUnknown && error.problem.is_none() => {
             error.hint(format!("to learn the outcome, repeat the call with --key {key}"))
         }
+        _ if error.problem_code() == Some("method-not-allowed") => {
+            error.hint(format!("or: stead query {} {}", args.address, args.command))
+        }
         _ => error,
     })?;
     print_reply(&session.screen, &response)

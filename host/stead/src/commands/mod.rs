@@ -24,6 +24,7 @@ pub mod rollback;
 pub mod snapshot;
 pub mod sql;
 pub mod status;
+pub mod subscriptions;
 pub mod timers;
 pub mod trace;
 pub mod undeploy;

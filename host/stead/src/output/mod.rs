@@ -5,10 +5,9 @@ mod format;
 mod progress;
 mod screen;
 mod table;
-mod timestamp;
 
 pub use format::{escape_controls, format_bytes, format_count, list_nodes, short_id};
 pub use progress::{Progress, bytes_bar, count_bar, spinner};
 pub use screen::Screen;
+pub use stead_model::format_timestamp;
 pub use table::Table;
-pub use timestamp::format_timestamp;

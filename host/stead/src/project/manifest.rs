@@ -87,6 +87,16 @@ mod tests {
     }
 
     #[test]
+    fn manifests_in_the_guide_of_webhooks_are_valid() {
+        let guide = include_str!("../../../../docs/webhooks.md");
+        let blocks = guide.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
+        let manifests: Vec<_> = blocks.filter_map(|text| parse(text, None).ok()).collect();
+        assert_eq!((manifests.len(), manifests[0].webhooks.len()), (2, 1));
+        assert!(manifests[0].allows_host("shipping.example.com"));
+        assert_eq!(manifests[1].public_events.len(), 2);
+    }
+
+    #[test]
     fn errors_name_the_line_in_the_file() {
         let (line, reason) = error_in("type = \"cart\"\n\nisolatoin = \"shared\"\n", None);
         assert_eq!(line, Some(3));

@@ -26,7 +26,8 @@ impl Project {
     /// Opens a project directory in any language.
     pub fn open(directory: &Path) -> Result<Self, CliError> {
         if !directory.is_dir() {
-            let message = format!("{} is not a directory", directory.display());
+            let problem = if directory.exists() { "is not a directory" } else { "does not exist" };
+            let message = format!("{} {problem}", directory.display());
             return Err(CliError::new(ExitCode::NotFound, message));
         }
         let directory =

@@ -13,6 +13,7 @@ use std::{
 };
 
 use stead_api::ViewError;
+use stead_views::PlantedBug;
 use support::{Feeds, Node};
 
 /// The sum and the number of events of each entity.
@@ -44,15 +45,13 @@ async fn build_view_of_one_event(directory: &Path) -> Arc<Feeds> {
     start_with_one_event(directory).await.0
 }
 
-/// A stop can fall between any two steps of a transaction. Were rows and positions written apart, some event
-/// would count twice or not at all.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_count_once_though_the_node_stops() {
+/// Applies events while the node stops again and again. Returns the expected totals, and those of the view.
+async fn totals_after_stops(bug: Option<PlantedBug>) -> (String, String) {
     let directory = tempfile::tempdir().expect("a directory");
     let feeds = Feeds::new();
     let (mut total, mut count) = (0, 0);
     for round in 0..60 {
-        let node = Node::start(directory.path(), &feeds, 1, SUMS);
+        let node = Node::start_with_bug(directory.path(), &feeds, 1, SUMS, bug);
         for _ in 0..50 {
             count += 1;
             total += count;
@@ -62,7 +61,32 @@ async fn events_count_once_though_the_node_stops() {
         drop(node);
     }
     let node = Node::start(directory.path(), &feeds, 1, SUMS);
-    node.wait_for(TOTALS, &format!(r#"[{{"total":{total},"count":{count}}}]"#)).await;
+    let entities: Vec<String> = (0..7).map(|account| format!("account/{account}")).collect();
+    let entities: Vec<&str> = entities.iter().map(String::as_str).collect();
+    let mut found = node.query_after(&entities, TOTALS).await;
+    let start = Instant::now();
+    // Fails until the view has read all events once.
+    while found.is_err() && start.elapsed() < Duration::from_secs(30) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        found = node.query_after(&entities, TOTALS).await;
+    }
+    (format!(r#"[{{"total":{total},"count":{count}}}]"#), found.expect("the view is complete"))
+}
+
+/// A stop can fall between any two steps of a transaction.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_count_once_though_the_node_stops() {
+    let (expected, found) = totals_after_stops(None).await;
+    assert_eq!(found, expected);
+}
+
+/// Otherwise the test above would prove nothing.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rows_and_positions_in_two_transactions_are_found() {
+    for bug in [PlantedBug::PositionsBeforeRows, PlantedBug::RowsBeforePositions] {
+        let (expected, found) = totals_after_stops(Some(bug)).await;
+        assert_ne!(found, expected, "{bug:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -18,7 +18,7 @@ use stead_model::{
     Address, EntryId, FeedPosition, LogIndex, PartitionId, SequenceNumber, Term, TimestampMs,
     TypeVersion, ViewName,
 };
-use stead_views::{DeployedView, DeployedViews, FeedSource, Views};
+use stead_views::{DeployedView, DeployedViews, FeedSource, PlantedBug, Views};
 use tokio::{sync::watch, task::JoinHandle};
 
 /// How long a test waits for a view.
@@ -142,7 +142,19 @@ impl Drop for Node {
 impl Node {
     /// Starts a node that has the view `v` in a version.
     pub fn start(directory: &Path, feeds: &Arc<Feeds>, version: u64, sql: &str) -> Self {
-        let views = Arc::new(Views::new(directory.to_owned(), Arc::clone(feeds) as _));
+        Self::start_with_bug(directory, feeds, version, sql, None)
+    }
+
+    /// As [`Self::start`], with a planted bug.
+    pub fn start_with_bug(
+        directory: &Path,
+        feeds: &Arc<Feeds>,
+        version: u64,
+        sql: &str,
+        bug: Option<PlantedBug>,
+    ) -> Self {
+        let views = Views::new(directory.to_owned(), Arc::clone(feeds) as _).with_planted_bug(bug);
+        let views = Arc::new(views);
         let deployed = watch::Sender::<DeployedViews>::default();
         let (running, receiver) = (Arc::clone(&views), deployed.subscribe());
         let task = tokio::spawn(running.run(receiver));

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use stead_model::{
-    Address, EffectId, Entry, Item, Message, MessageId, MessageStream, OutcomeItem,
+    Address, Effect, EffectId, Entry, Item, Message, MessageId, MessageStream, OutcomeItem,
     OutgoingRequest, RequestDigest, RequestId, Timer,
 };
 
@@ -80,18 +80,7 @@ impl Linearizable {
     /// Expects the commands that an outcome leads to: its messages, and the response to a message.
     fn expect_commands(&mut self, entry: &Entry, number: &mut u32, outcome: &OutcomeItem) {
         for effect in &outcome.effects {
-            let id = MessageId {
-                stream: MessageStream { partition: entry.partition, is_response: false },
-                effect: EffectId { entry: entry.id(), number: *number },
-            };
-            *number += 1;
-            if let Ok(timer) = Timer::parse(&effect.body) {
-                self.expect(&outcome.address, &timer.command, &timer.body);
-            }
-            let Ok(message) = Message::parse(&effect.body) else { continue };
-            self.expect(&message.to, &message.command, &message.body);
-            let sent = (outcome.address.clone(), OutgoingRequest::Message(message));
-            self.messages.insert(id, sent);
+            self.expect_effect(entry, number, &outcome.address, effect);
         }
         if let RequestId::Message(id) = outcome.request_id
             && let Some((sender, message)) = self.messages.remove(&id)
@@ -100,6 +89,20 @@ impl Linearizable {
         {
             self.expect(&sender, command, &message.response_body(&result));
         }
+    }
+
+    fn expect_effect(&mut self, entry: &Entry, number: &mut u32, from: &Address, effect: &Effect) {
+        let id = MessageId {
+            stream: MessageStream { partition: entry.partition, is_response: false },
+            effect: EffectId { entry: entry.id(), number: *number },
+        };
+        *number += 1;
+        if let Ok(timer) = Timer::parse(&effect.body) {
+            self.expect(from, &timer.command, &timer.body);
+        }
+        let Ok(message) = Message::parse(&effect.body) else { return };
+        self.expect(&message.to, &message.command, &message.body);
+        self.messages.insert(id, (from.clone(), OutgoingRequest::Message(message)));
     }
 
     fn expect(&mut self, address: &Address, command: &str, body: &[u8]) {
@@ -160,6 +163,12 @@ impl Property for Linearizable {
                     Item::Outcome(outcome) if outcome.address.entity_type.as_str() == TYPE => {
                         self.commit(outcome)?;
                         self.expect_commands(entry, &mut number, outcome);
+                        Ok(())
+                    }
+                    Item::SubscribedEvents { messages, .. } => {
+                        for sent in messages {
+                            self.expect_effect(entry, &mut number, &sent.from, &sent.effect);
+                        }
                         Ok(())
                     }
                     // The other outcomes are the cluster's metadata.

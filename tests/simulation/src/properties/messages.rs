@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use stead_model::{Address, EffectId, Item, Message, RequestId};
+use stead_model::{Address, Effect, EffectId, Entry, Item, Message, RequestId};
 
 use super::{Observation, Property};
 
@@ -14,6 +14,17 @@ pub(super) struct Messages {
     senders: BTreeMap<(u16, EffectId), Address>,
 }
 
+impl Messages {
+    /// Adds an effect of a committed entry, if it is a message.
+    fn add(&mut self, entry: &Entry, number: &mut u32, sender: &Address, effect: &Effect) {
+        let id = EffectId { entry: entry.id(), number: *number };
+        *number += 1;
+        let Ok(message) = Message::parse(&effect.body) else { return };
+        self.pending.entry((sender.clone(), message.to)).or_default().push_back(id);
+        self.senders.insert((entry.partition.get(), id), sender.clone());
+    }
+}
+
 impl Property for Messages {
     fn name(&self) -> &'static str {
         "messages take effect once, in order"
@@ -22,12 +33,14 @@ impl Property for Messages {
     fn check(&mut self, observation: &Observation<'_>) -> Result<(), String> {
         match observation {
             Observation::Committed { entry } => {
-                let outcomes = entry.items.iter().filter_map(|item| match item {
-                    Item::Outcome(outcome) => Some(outcome),
-                    _ => None,
-                });
                 let mut number = 0;
-                for outcome in outcomes {
+                for item in &entry.items {
+                    if let Item::SubscribedEvents { messages, .. } = item {
+                        for sent in messages {
+                            self.add(entry, &mut number, &sent.from, &sent.effect);
+                        }
+                    }
+                    let Item::Outcome(outcome) = item else { continue };
                     if let RequestId::Message(id) = outcome.request_id
                         && !id.stream.is_response
                     {
@@ -43,13 +56,7 @@ impl Property for Messages {
                         }
                     }
                     for effect in &outcome.effects {
-                        let id = EffectId { entry: entry.id(), number };
-                        number += 1;
-                        let Ok(message) = Message::parse(&effect.body) else { continue };
-                        let sender = outcome.address.clone();
-                        let pair = (sender.clone(), message.to);
-                        self.pending.entry(pair).or_default().push_back(id);
-                        self.senders.insert((entry.partition.get(), id), sender);
+                        self.add(entry, &mut number, &outcome.address, effect);
                     }
                 }
                 Ok(())

@@ -13,6 +13,7 @@ mod no_unexplained_failure;
 mod refused_commands;
 mod sequence_numbers;
 mod store_contents;
+mod subscriptions;
 mod timers;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -151,6 +152,7 @@ impl Default for Properties {
                 Box::new(linearizable::Linearizable::default()),
                 Box::new(feeds::Feeds::default()),
                 Box::new(messages::Messages::default()),
+                Box::new(subscriptions::Subscriptions::default()),
                 Box::new(timers::Timers::default()),
                 Box::new(store_contents::StoreContents::default()),
                 Box::new(no_unexplained_failure::NoUnexplainedFailure),

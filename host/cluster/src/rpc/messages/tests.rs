@@ -42,6 +42,7 @@ fn requests() -> Vec<Request> {
             after: FeedPosition { entry: EntryId::default(), number: 300 },
             types: [entity_type()].into(),
             count_max: 7,
+            bytes_max: u64::MAX,
             wait_ms: 300,
             needs_read_index: true,
         }),
@@ -52,6 +53,7 @@ fn requests() -> Vec<Request> {
         Request::Timers(address()),
         Request::CancelTimer(address(), "t".into()),
         Request::DeadLetters { partitions: vec![partition], count_max: 7 },
+        Request::Subscriptions { partitions: vec![partition] },
         Request::ResolveDeadLetter { from: address(), id: EffectId::default(), is_retried: true },
         Request::Entities {
             partitions: vec![partition],
@@ -116,6 +118,7 @@ fn responses() -> Vec<Response> {
         Response::Timers(Ok(Vec::new())),
         Response::TimerCancelled(Ok(true)),
         Response::DeadLetters(Ok(Vec::new())),
+        Response::Subscriptions(Ok(Vec::new())),
         Response::DeadLetterResolved(Ok(false)),
         Response::Entities(Ok(vec!["b".parse().expect("an id")])),
         Response::PlacementStep(Ok(())),
@@ -182,7 +185,8 @@ fn manifest_survives_the_encoding() {
         r#"{"type":"cart","route":[{"method":"POST","path":"/carts/{id}","command":"add"}]}"#,
     )
     .expect("a manifest");
-    let change = TypeChange::Deploy { component: ComponentHash([7; 32]), manifest };
+    let change =
+        TypeChange::Deploy { component: ComponentHash([7; 32]), manifest: manifest.into() };
     let bytes = encode_request(&Request::ChangeType(change.clone()), Duration::ZERO);
     let (decoded, _) = decode_request(&bytes).expect("decoded");
     assert!(matches!(decoded, Request::ChangeType(decoded) if decoded == change));

@@ -12,8 +12,8 @@ use futures::{StreamExt, future::BoxFuture, stream};
 use stead_api::{
     CallError, CommandReply, ComponentInfo, DeadLetter, DeferredCommand, DeployError, DeployedType,
     EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedEvent, FeedPage, FeedQuery,
-    LiveQuery, LiveRows, NodeCounters, NodeStatus, Service, StoredEvent, TracedCommand,
-    VersionInfo, ViewError, ViewQuery,
+    LiveQuery, LiveRows, NodeCounters, NodeStatus, Service, StoredEvent, SubscriptionStatus,
+    TracedCommand, VersionInfo, ViewError, ViewQuery,
 };
 use stead_model::{
     Address, Command, ComponentHash, Description, EffectId, EntityId, EntityType, EntryId,
@@ -484,6 +484,10 @@ impl Service for FakeService {
     }
 
     fn dead_letters(&self, _: usize) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
+        Box::pin(async move { Ok(Vec::new()) })
+    }
+
+    fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
         Box::pin(async move { Ok(Vec::new()) })
     }
 

@@ -11,9 +11,9 @@ use std::io;
 use stead_model::Random;
 
 use super::UnsyncedWrites;
+use crate::disk::SECTOR_BYTES;
 
-/// The unit that the hardware writes completely or not at all.
-const SECTOR: usize = 512;
+const SECTOR: usize = SECTOR_BYTES as usize;
 /// The unit in which the file system allocates space.
 const BLOCK: usize = 4096;
 

@@ -182,7 +182,7 @@ impl Harness {
                 self.log.push_back((batch, items));
             }
             Action::Respond { caller, response } => self.responses.push((caller, response)),
-            Action::ApplySoon => {}
+            Action::ApplyWithoutDelay | Action::ApplyForSubscriptions => {}
             Action::Send(_) => panic!("only the processor sends messages"),
             Action::ConfirmLeadership(_) => panic!("only the processor confirms leadership"),
         }

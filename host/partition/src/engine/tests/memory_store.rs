@@ -7,12 +7,13 @@ use std::{
 };
 
 use stead_model::{
-    Address, EffectId, Event, Item, Lifecycle, OutcomeItem, RequestId, SequenceNumber,
-    SnapshotItem, TimestampMs,
+    Address, EffectId, EntityType, Event, FeedPosition, Item, Lifecycle, OutcomeItem, RequestId,
+    SequenceNumber, SnapshotItem, SubscriptionId, TimestampMs,
 };
 
 use crate::{
-    DueTimer, EntityRecord, PendingEffect, RecordedReply, StoreFault, StoreReader, StoredSnapshot,
+    DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
+    StoreReader, StoredSnapshot,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -32,6 +33,8 @@ pub struct MemoryStore {
     pub effects: Rc<RefCell<Vec<PendingEffect>>>,
     /// The timers, by due time. Tests add them.
     pub timers: Rc<RefCell<Vec<DueTimer>>>,
+    /// The partition's feed. Tests add the events.
+    pub feed: Rc<RefCell<Vec<(FeedPosition, FeedEvent)>>>,
     /// A fault to inject: nothing can be read.
     pub is_damaged: Rc<RefCell<bool>>,
     /// A fault to inject: the next recorded reply can't be read.
@@ -97,6 +100,7 @@ impl MemoryStore {
                 Item::Membership(_)
                 | Item::CompletedStream(..)
                 | Item::CancelledTimer(..)
+                | Item::SubscribedEvents { .. }
                 | Item::DeferredResult { .. }
                 | Item::DeadLetter { .. }
                 | Item::ResolvedDeadLetter { .. } => {}
@@ -200,5 +204,24 @@ impl StoreReader for MemoryStore {
         let count = timers.iter().take(count_max).take_while(|timer| timer.id.due <= now).count();
         let (due, later) = timers.split_at(count);
         Ok((due.to_vec(), later.first().map(|timer| timer.id.due)))
+    }
+
+    fn subscription_position(&self, _: &SubscriptionId) -> Result<FeedPosition, StoreFault> {
+        Ok(FeedPosition::default())
+    }
+
+    fn feed(
+        &self,
+        after: FeedPosition,
+        _: &EntityType,
+        count_max: usize,
+        _: usize,
+    ) -> Result<FeedPage, StoreFault> {
+        let feed = self.feed.borrow();
+        let mut left = feed.iter().filter(|(position, _)| *position > after);
+        let read: Vec<_> = left.by_ref().take(count_max).cloned().collect();
+        let position = read.last().map_or(after, |(position, _)| *position);
+        let events = read.into_iter().map(|(_, event)| event).collect();
+        Ok(FeedPage { events, position, is_last: left.next().is_none() })
     }
 }

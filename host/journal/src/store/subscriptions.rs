@@ -1,0 +1,51 @@
+//! The positions of subscriptions in the partition's feed.
+
+use redb::ReadTransaction;
+use stead_model::{EffectId, EntryId, EventMessage, FeedPosition, SubscriptionId};
+
+use super::{StoreError, apply::ApplyTransaction, tables};
+use crate::format::{Kind, ids::EntryPlaceRecord, seal, unseal};
+
+impl ApplyTransaction<'_> {
+    /// Stores a subscription's position, and its messages as effects. `number` is the number of the entry's next
+    /// effect.
+    pub(super) fn add_subscribed_events(
+        &mut self,
+        entry: EntryId,
+        number: &mut u32,
+        subscription: &SubscriptionId,
+        position: FeedPosition,
+        messages: &[EventMessage],
+    ) -> Result<(), StoreError> {
+        let key = subscription.as_str();
+        let sealed = seal(Kind::Subscription, key.as_bytes(), &EntryPlaceRecord::from(position));
+        self.subscriptions.insert(key, sealed.as_slice())?;
+        for EventMessage { from, trace, effect } in messages {
+            let id = EffectId { entry, number: *number };
+            *number += 1;
+            self.insert_effect(id, from, *trace, effect, Some(subscription))?;
+        }
+        Ok(())
+    }
+}
+
+/// Where a subscription continues reading: at the beginning, if it has not read anything.
+pub(super) fn position(
+    read: &ReadTransaction,
+    subscription: &SubscriptionId,
+) -> Result<FeedPosition, StoreError> {
+    let key = subscription.as_str();
+    let table = read.open_table(tables::SUBSCRIPTIONS)?;
+    let Some(sealed) = table.get(key)? else { return Ok(FeedPosition::default()) };
+    decode(key, sealed.value())
+}
+
+fn decode(key: &str, sealed: &[u8]) -> Result<FeedPosition, StoreError> {
+    let record: EntryPlaceRecord =
+        unseal(Kind::Subscription, key.as_bytes(), sealed).map_err(|error| StoreError::Decode {
+            table: "subscriptions",
+            key: key.to_owned(),
+            error,
+        })?;
+    Ok(record.into())
+}

@@ -1,0 +1,287 @@
+//! Subscriptions: entities get the events of other types as commands, and webhooks get those of their own type.
+
+use std::{collections::BTreeMap, fmt};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::{
+    Address, Description, Effect, EntityId, EntityType, Message, RecordedEvent, TimestampMs,
+    TraceContext, Webhook, timestamp,
+};
+
+/// The most subscriptions and webhooks of a type.
+pub const SUBSCRIPTIONS_MAX: usize = 32;
+
+/// A subscription of a type to the events of another one, as the manifest declares it. Each event is sent to one
+/// entity.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Subscription {
+    /// The type whose events are sent.
+    #[serde(rename = "type")]
+    pub source: EntityType,
+    /// The names of the events, each with the command that it causes.
+    pub events: BTreeMap<String, String>,
+    /// The field of the event that has the id of the receiver. Without it, the receiver has the same id as the
+    /// entity that recorded the event.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// Whether no further events are sent at present. They are sent later.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
+    /// Events that were recorded earlier are skipped.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "timestamp::optional")]
+    pub since: Option<TimestampMs>,
+}
+
+/// Gets the events of a type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum EventConsumer {
+    /// Entities of another type.
+    Entities(Subscription),
+    /// An HTTP service gets the events of this type.
+    Webhook(EntityType, Webhook),
+}
+
+/// Identifies a subscription or a webhook in a cluster. Its text is `type/name`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SubscriptionId(Box<str>);
+
+/// A message that an event causes through a subscription.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EventMessage {
+    /// The entity that recorded the event.
+    pub from: Address,
+    /// The trace context of the message.
+    pub trace: TraceContext,
+    /// The message.
+    pub effect: Effect,
+}
+
+/// The JSON of the effect.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct EventMessageBody<'a> {
+    to: String,
+    command: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body: Option<&'a RawValue>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body_base64: Option<String>,
+}
+
+impl Subscription {
+    /// Checks that the component has the commands.
+    ///
+    /// # Errors
+    /// What is wrong.
+    pub(crate) fn check(&self, name: &str, description: &Description) -> Result<(), String> {
+        check_name(name)?;
+        if self.events.is_empty() {
+            return Err("events must name at least one event, with its command".into());
+        }
+        let mut commands = self.events.values();
+        match commands.find(|command| description.command(command).is_none()) {
+            Some(unknown) => Err(format!("the component has no command {unknown:?}")),
+            None => Ok(()),
+        }
+    }
+
+    /// The message for an event. `None` if the event's key is missing or is no valid id.
+    fn message(&self, id: &SubscriptionId, recorded: &RecordedEvent) -> Option<Effect> {
+        let RecordedEvent { from, event, .. } = recorded;
+        let command = self.events.get(&event.name)?;
+        let receiver = match &self.key {
+            None => from.id.clone(),
+            Some(key) => receiver_id(&event.body, key)?,
+        };
+        let json = serde_json::from_slice::<&RawValue>(&event.body).ok();
+        let body = EventMessageBody {
+            to: format!("{}/{receiver}", id.subscriber()),
+            command,
+            body: json,
+            body_base64: json.is_none().then(|| STANDARD.encode(&event.body)),
+        };
+        let body = serde_json::to_vec(&body).expect("the keys are texts");
+        Some(Effect { kind: Message::KIND.to_owned(), body })
+    }
+}
+
+impl EventConsumer {
+    /// The type whose events are sent.
+    #[must_use]
+    pub fn source(&self) -> &EntityType {
+        match self {
+            Self::Entities(subscription) => &subscription.source,
+            Self::Webhook(source, _) => source,
+        }
+    }
+
+    /// Who gets the events: a type, or a URL.
+    #[must_use]
+    pub fn receiver<'a>(&'a self, id: &'a SubscriptionId) -> &'a str {
+        match self {
+            Self::Entities(_) => id.subscriber(),
+            Self::Webhook(_, webhook) => &webhook.url,
+        }
+    }
+
+    /// Whether events with this name are sent.
+    #[must_use]
+    pub fn includes(&self, event: &str) -> bool {
+        match self {
+            Self::Entities(subscription) => subscription.events.contains_key(event),
+            Self::Webhook(_, webhook) => webhook.events.contains(event),
+        }
+    }
+
+    /// Whether no further events are sent at present.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        match self {
+            Self::Entities(subscription) => subscription.paused,
+            Self::Webhook(_, webhook) => webhook.paused,
+        }
+    }
+
+    /// What an event causes: a message or an HTTP request. `None` if the event is skipped.
+    #[must_use]
+    pub fn effect(&self, id: &SubscriptionId, event: &RecordedEvent) -> Option<Effect> {
+        let since = match self {
+            Self::Entities(subscription) => subscription.since,
+            Self::Webhook(_, webhook) => webhook.since,
+        };
+        if !self.includes(&event.event.name) || since.is_some_and(|since| event.at < since) {
+            return None;
+        }
+        match self {
+            Self::Entities(subscription) => subscription.message(id, event),
+            Self::Webhook(_, webhook) => Some(webhook.request(event)),
+        }
+    }
+}
+
+/// Checks the name of a subscription or webhook.
+pub(crate) fn check_name(name: &str) -> Result<(), String> {
+    if crate::address::is_kebab_name(name, 64) {
+        return Ok(());
+    }
+    Err("a name has 1 to 64 lower-case letters, digits and hyphens, and starts with a letter"
+        .into())
+}
+
+/// The entity id in a field of an event. A number counts as its text.
+fn receiver_id(body: &[u8], key: &str) -> Option<EntityId> {
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(body).ok()?;
+    let value = fields.get(key)?.get();
+    if value.starts_with(|first: char| first == '-' || first.is_ascii_digit()) {
+        return EntityId::new(value).ok();
+    }
+    EntityId::new(&serde_json::from_str::<String>(value).ok()?).ok()
+}
+
+impl SubscriptionId {
+    /// The id of a type's subscription.
+    #[must_use]
+    pub fn new(subscriber: &EntityType, name: &str) -> Self {
+        Self(format!("{}/{name}", subscriber.as_str()).into())
+    }
+
+    /// The name of the type that subscribes.
+    #[must_use]
+    pub fn subscriber(&self) -> &str {
+        self.0.split_once('/').map_or(&self.0, |(subscriber, _)| subscriber)
+    }
+
+    /// The id as a text.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+/// From the text that [`SubscriptionId::as_str`] returned.
+impl From<&str> for SubscriptionId {
+    fn from(text: &str) -> Self {
+        Self(text.into())
+    }
+}
+
+impl fmt::Display for SubscriptionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Event, SequenceNumber};
+
+    fn subscription(key: Option<&str>) -> Subscription {
+        Subscription {
+            source: EntityType::new("order").expect("a type"),
+            events: [("placed".to_owned(), "add-order".to_owned())].into(),
+            key: key.map(str::to_owned),
+            paused: false,
+            since: None,
+        }
+    }
+
+    fn effect(subscription: Subscription, event: &str, body: &str) -> Option<Effect> {
+        let event = RecordedEvent {
+            from: "order/7".parse().expect("an address"),
+            sequence: SequenceNumber(1),
+            at: TimestampMs(1_000),
+            event: Event { name: event.into(), body: body.into() },
+        };
+        EventConsumer::Entities(subscription).effect(&"customer/orders".into(), &event)
+    }
+
+    fn message(key: Option<&str>, event: &str, body: &str) -> Option<Message> {
+        let effect = effect(subscription(key), event, body)?;
+        Some(Message::parse(&effect.body).expect("a valid message"))
+    }
+
+    #[test]
+    fn events_before_the_start_are_skipped() {
+        let is_sent = |since: &str| {
+            let json = format!(
+                r#"{{"type": "order", "events": {{"placed": "add"}}, "since": "{since}"}}"#
+            );
+            effect(serde_json::from_str(&json).expect("a subscription"), "placed", "{}").is_some()
+        };
+        assert!(is_sent("1970-01-01T00:00:01Z") && !is_sent("1970-01-01T00:00:01.001Z"));
+    }
+
+    #[test]
+    fn event_is_sent_to_the_entity_that_its_key_names() {
+        let sent = message(Some("customer"), "placed", r#"{"customer": "ann", "total": 1.50}"#);
+        let sent = sent.expect("a message");
+        assert_eq!((&*sent.to.to_string(), &*sent.command), ("customer/ann", "add-order"));
+        assert_eq!(sent.body, r#"{"customer": "ann", "total": 1.50}"#);
+        let receiver = |key, body| message(key, "placed", body).map(|sent| sent.to.to_string());
+        assert_eq!(
+            receiver(Some("customer"), r#"{"customer": 98765432109876543210}"#).as_deref(),
+            Some("customer/98765432109876543210")
+        );
+        assert_eq!(receiver(None, "{}").as_deref(), Some("customer/7"));
+    }
+
+    #[test]
+    fn other_events_and_those_without_a_valid_key_are_skipped() {
+        assert_eq!(message(None, "paid", "{}"), None);
+        for body in
+            ["{}", r#"{"customer": null}"#, r#"{"customer": ""}"#, "7", "", r#"{"customer": [1]}"#]
+        {
+            assert_eq!(message(Some("customer"), "placed", body), None, "{body}");
+        }
+    }
+
+    #[test]
+    fn body_that_is_no_json_is_sent_as_bytes() {
+        assert_eq!(message(None, "placed", "\u{1}").expect("a message").body, "\u{1}");
+    }
+}

@@ -1,0 +1,168 @@
+//! Meters record many events under a few keys. A subscription and a view count them by key, each on its own. Both must
+//! have the numbers that the callers have recorded.
+
+use std::{
+    collections::BTreeMap,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use http::Method;
+use serde_json::{Value, json};
+use stead_guest_builder::guest;
+use stead_model::Random;
+use stead_tests::{client::Client, cluster::Cluster, node::Node};
+use tokio::task::JoinHandle;
+
+const KEYS: u64 = 50;
+const METERS: u64 = 20;
+const CALLERS: u64 = 4;
+/// The events of one command.
+const EVENTS: u64 = 25;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How long the subscription and the view may take to count the last events.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
+
+const VIEW: &str = "create table tallies (tally text primary key, count integer not null);
+-- on: meter/recorded
+insert into tallies values (:serial, 1) on conflict do update set count = count + 1;
+-- query: all()
+select tally, count from tallies;";
+
+/// The number of events by key.
+type Counts = BTreeMap<String, u64>;
+
+/// Callers that record events until they are stopped.
+pub struct Tallies {
+    callers: Vec<JoinHandle<Counts>>,
+    is_stopping: Arc<AtomicBool>,
+}
+
+impl Tallies {
+    /// Deploys the types and the view, and starts the callers, which pause between their commands.
+    pub async fn start(
+        node: &Node,
+        ingresses: &[SocketAddr],
+        pause: Duration,
+        random: &mut Random,
+    ) -> Self {
+        let guest = guest("recorder");
+        node.deploy(&guest, &json!({"type": "meter"})).await;
+        let events = json!({"type": "meter", "key": "serial", "events": {"recorded": "record"}});
+        let manifest = json!({"type": "tally", "subscriptions": {"meters": events}});
+        node.deploy(&guest, &manifest).await;
+        let sent =
+            node.client.send(Method::PUT, node.admin, "/views/tallies", &[], VIEW.to_owned());
+        let response = sent.await.expect("a response");
+        assert_eq!(response.status, 200, "{}", response.text());
+        let is_stopping = Arc::<AtomicBool>::default();
+        let start = |number| {
+            let (ingresses, random) = (ingresses.to_vec(), random.fork());
+            tokio::spawn(record(number, ingresses, pause, random, Arc::clone(&is_stopping)))
+        };
+        Self { callers: (0..CALLERS).map(start).collect(), is_stopping }
+    }
+
+    /// Waits until all events are counted. Returns the differences.
+    pub async fn finish(self, cluster: &Cluster) -> Vec<String> {
+        self.is_stopping.store(true, Ordering::Relaxed);
+        let mut expected = Counts::new();
+        for caller in self.callers {
+            for (key, count) in caller.await.expect("no panic") {
+                *expected.entry(key).or_default() += count;
+            }
+        }
+        let total: u64 = expected.values().sum();
+        println!("{total} events of meters were counted by key");
+        let mut differences = Vec::new();
+        let mut stored = 0;
+        for meter in 0..METERS {
+            let status = cluster.node(0).admin_get_json(&format!("/entities/meter/{meter}")).await;
+            stored += status["last-sequence"].as_u64().unwrap_or_default();
+        }
+        if stored != total {
+            differences.push(format!("the meters have {stored} events, not {total}"));
+        }
+        let counted = async || subscription_counts(cluster.node(0), expected.keys()).await;
+        differences.extend(compare("the subscription", &expected, counted).await);
+        for (number, node) in cluster.running().enumerate() {
+            let counted = async || view_counts(node).await;
+            differences
+                .extend(compare(&format!("the view on node {number}"), &expected, counted).await);
+        }
+        differences
+    }
+}
+
+/// Records events until it is stopped. Each command is repeated until it is acknowledged.
+async fn record(
+    number: u64,
+    ingresses: Vec<SocketAddr>,
+    pause: Duration,
+    mut random: Random,
+    is_stopping: Arc<AtomicBool>,
+) -> Counts {
+    let (client, mut counts) = (Client::new(REQUEST_TIMEOUT), Counts::new());
+    for nth in 0_u64.. {
+        if is_stopping.load(Ordering::Relaxed) {
+            break;
+        }
+        let key = format!("k{}", random.below(KEYS));
+        let path = format!("/entities/meter/{}/record-many", random.below(METERS));
+        let request_id = format!("tallies-{number}-{nth}");
+        let headers = [("idempotency-key", request_id.as_str())];
+        let body = json!({"serial": key, "times": EVENTS});
+        loop {
+            let ingress = *random.choose(&ingresses).expect("a node");
+            let response = client.post(ingress, &path, &headers, &body).await;
+            if response.is_ok_and(|response| response.status == 200) {
+                break;
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        *counts.entry(key).or_default() += EVENTS;
+        tokio::time::sleep(pause).await;
+    }
+    counts
+}
+
+/// Compares counts with the expected ones, until they are equal or the time is up.
+async fn compare(
+    what: &str,
+    expected: &Counts,
+    counted: impl AsyncFn() -> Option<Counts>,
+) -> Option<String> {
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    loop {
+        let found = counted().await;
+        if found.as_ref() == Some(expected) {
+            return None;
+        }
+        if Instant::now() >= deadline {
+            return Some(format!("{what} has {found:?}, not {expected:?}"));
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn subscription_counts(node: &Node, keys: impl Iterator<Item = &String>) -> Option<Counts> {
+    let mut counts = Counts::new();
+    for key in keys {
+        let totals = node.get(&format!("/entities/tally/{key}/totals")).await;
+        let count = (totals.status == 200).then(|| totals.json()["count"].as_u64())??;
+        counts.insert(key.clone(), count);
+    }
+    Some(counts)
+}
+
+async fn view_counts(node: &Node) -> Option<Counts> {
+    let response = node.get("/views/tallies/all").await;
+    let rows = (response.status == 200).then(|| response.json())?;
+    let row = |row: &Value| Some((row["tally"].as_str()?.to_owned(), row["count"].as_u64()?));
+    rows.as_array()?.iter().map(row).collect()
+}

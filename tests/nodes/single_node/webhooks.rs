@@ -1,0 +1,91 @@
+//! HTTP services get the events of a type.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::json;
+use stead_tests::{cli::stead, recorder};
+
+use super::{
+    fixture::{FEW_PARTITIONS, Fixture},
+    test_service::TestService,
+};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn service_gets_every_event_although_it_and_the_node_fail() {
+    let (service, fixture) = (TestService::start().await, Fixture::new());
+    let secrets = fixture.path().join("127.0.0.1");
+    std::fs::create_dir_all(&secrets).expect("a directory");
+    std::fs::write(secrets.join("hook"), "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw")
+        .expect("written");
+    let settings = [
+        FEW_PARTITIONS,
+        ("STEAD_EGRESS_ALLOW_LOCAL", "true"),
+        ("STEAD_EGRESS_SECRETS", fixture.path().to_str().expect("a text")),
+    ];
+    let mut node = fixture.start(&settings).await;
+    let url = |path: &str| format!("http://{}{path}", service.address);
+    let mut webhooks = json!({
+        "shipping": {"url": url("/fail-twice"), "events": ["recorded"], "secret": "hook"},
+        "refusing": {"url": url("/refuse"), "events": ["recorded"]},
+        "moving": {"url": "http://127.0.0.1:1/", "events": ["recorded"]},
+    });
+    recorder::deploy(&node, json!({"webhooks": webhooks})).await;
+    for nth in 0..60 {
+        if nth == 30 {
+            node.kill();
+            node = fixture.start(&settings).await;
+        }
+        let recorder = format!("recorder/{}", nth % 3);
+        let reply = node.call(&recorder, "record", &json!({"serial": nth.to_string()})).await;
+        assert_eq!(reply.status, 200, "{}", reply.text());
+    }
+
+    let received = || {
+        let mut received = BTreeMap::<String, Vec<u64>>::new();
+        for request in service.requests("/fail-twice") {
+            let event = request.json();
+            let sequence: u64 = event["id"].as_str().expect("a text").parse().expect("a number");
+            let source = event["source"].as_str().expect("a text").to_owned();
+            let sequences = received.entry(source).or_default();
+            // An event may arrive again, but never after a later one of the same entity.
+            if sequences.last() != Some(&sequence) {
+                sequences.push(sequence);
+            }
+        }
+        received
+    };
+    let is_complete = async || received().values().map(Vec::len).sum::<usize>() >= 60;
+    node.wait_until("the service has all events", is_complete).await;
+    let expected: Vec<u64> = (1..=20).collect();
+    let sources = (0..3).map(|id| (format!("/entities/recorder/{id}"), expected.clone()));
+    assert_eq!(received(), sources.collect());
+
+    let request = &service.requests("/fail-twice")[0];
+    let event = request.json();
+    assert_eq!(
+        (&event["type"], &event["specversion"]),
+        (&"recorder.recorded".into(), &"1.0".into())
+    );
+    assert!(event["data"]["serial"].is_string(), "{event}");
+    assert_eq!(request.header("content-type"), "application/cloudevents+json");
+    assert!(request.header("webhook-id").starts_with("recorder/"), "{request:?}");
+    assert!(request.header("webhook-signature").starts_with("v1,"), "{request:?}");
+
+    let letters = async || node.admin_get_json("/dead-letters").await["dead-letters"].clone();
+    let are_refused = async || letters().await.as_array().is_some_and(|all| all.len() == 60);
+    node.wait_until("refused events are dead letters", are_refused).await;
+    let letter = &letters().await[0];
+    assert_eq!(letter["reason"], "request-refused: status 422");
+    assert_eq!(letter["to"], url("/refuse"));
+    // Events that wait for the service are sent to its new address.
+    webhooks["moving"]["url"] = url("/moved").into();
+    recorder::deploy(&node, json!({"webhooks": webhooks})).await;
+    let has_moved = async || {
+        let requests = service.requests("/moved");
+        let ids: BTreeSet<_> = requests.iter().map(|one| one.header("idempotency-key")).collect();
+        ids.len() == 60
+    };
+    node.wait_until("the moved service has all events", has_moved).await;
+    let listed = stead(&node, &["subscriptions"]).await.stdout;
+    assert!(listed.contains("recorder/shipping") && listed.contains(&url("/refuse")), "{listed}");
+}
