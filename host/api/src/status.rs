@@ -103,6 +103,10 @@ pub struct DeadLetter {
     pub to: String,
     /// The command that the receiver should have got, or the HTTP method.
     pub command: String,
+    /// Set if the message is an event of this subscription.
+    pub subscription: Option<String>,
+    /// How many later events are parked behind it.
+    pub parked: u64,
     /// When it became a dead letter.
     pub since: TimestampMs,
     /// The last error.
@@ -125,6 +129,10 @@ pub struct SubscriptionStatus {
     pub partition: u16,
     /// How many events were read from the feed, and not yet accepted by their receivers.
     pub unaccepted: u64,
+    /// How many event queues wait for a dead letter to be resolved, or are being requeued.
+    pub blocked_queues: u64,
+    /// How many events are parked in these queues.
+    pub parked: u64,
     /// When the first event was recorded that isn't sent yet. `None` if all are sent.
     pub unsent_since: Option<TimestampMs>,
 }

@@ -12,7 +12,7 @@ use stead_api::{
 use stead_consensus::Consensus;
 use stead_egress::{Egress, EgressOptions};
 use stead_model::{
-    Address, Command, EntityType, NodeId, PartitionCount, Query, SequenceNumber, TraceId,
+    Address, Command, EffectId, EntityType, NodeId, PartitionCount, Query, SequenceNumber, TraceId,
 };
 use stead_node::{ActorGuests, Clock, Partitions, TypeCatalog, TypeChange};
 use stead_placement::Settings;
@@ -359,6 +359,20 @@ impl<G: ActorGuests> Core<G> {
         }
         ids.extend(others);
         self.router.trace(&ids, count_max).await
+    }
+
+    /// Drops a dead letter that an entity sent, or sends it again. Returns whether it exists.
+    ///
+    /// # Errors
+    /// See [`CallError`].
+    pub async fn resolve_dead_letter(
+        &self,
+        from: Address,
+        id: EffectId,
+        is_retried: bool,
+    ) -> Result<bool, CallError> {
+        let request = Request::ResolveDeadLetter { from: from.clone(), id, is_retried };
+        self.read(&from, request, expect_response!(DeadLetterResolved)).await
     }
 
     /// The ingress address of the node that leads an entity, if that is another node. `None` if

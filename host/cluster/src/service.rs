@@ -238,10 +238,7 @@ impl Service for Cluster {
         id: EffectId,
         is_retried: bool,
     ) -> BoxFuture<'_, Result<bool, CallError>> {
-        Box::pin(async move {
-            let request = Request::ResolveDeadLetter { from: from.clone(), id, is_retried };
-            self.0.core.read(&from, request, expect_response!(DeadLetterResolved)).await
-        })
+        Box::pin(self.0.core.resolve_dead_letter(from, id, is_retried))
     }
 
     fn entity_status(&self, address: Address) -> BoxFuture<'_, Result<EntityStatus, CallError>> {

@@ -119,6 +119,17 @@ pub struct EffectId {
     pub number: u32,
 }
 
+impl EffectId {
+    /// The number of an entry's first requeued effect. It is above the numbers of the entry's other effects.
+    pub const FIRST_REQUEUED: u32 = 1 << 31;
+
+    /// Whether the store has created the effect from a dead letter or a parked event.
+    #[must_use]
+    pub fn is_requeued(self) -> bool {
+        self.number >= Self::FIRST_REQUEUED
+    }
+}
+
 impl fmt::Display for EffectId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}-{}", self.entry.term, self.entry.index, self.number)

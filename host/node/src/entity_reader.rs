@@ -95,14 +95,21 @@ pub(crate) fn dead_letters(
     store: &StoreReader,
     count_max: usize,
 ) -> Result<Vec<DeadLetter>, JournalError> {
+    let blocked = store.blocked_queues()?;
     let letters = store.dead_letters(count_max)?.into_iter().filter_map(|letter| {
+        let message = letter.message;
         // Malformed requests are never recorded.
-        let request = OutgoingRequest::parse(&letter.effect).ok()??;
+        let request = OutgoingRequest::parse(&message.effect).ok()??;
         Some(DeadLetter {
-            id: letter.id.to_string(),
-            from: letter.from.to_string(),
+            id: message.id.to_string(),
+            from: message.from.to_string(),
             to: request.receiver_text(),
             command: request.operation().to_owned(),
+            subscription: message.subscription.as_ref().map(ToString::to_string),
+            parked: message
+                .queue()
+                .and_then(|queue| blocked.get(&queue).copied())
+                .unwrap_or_default(),
             since: letter.at,
             reason: letter.reason,
         })

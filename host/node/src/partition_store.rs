@@ -4,8 +4,8 @@ use stead_journal::{
     CausingCommand, FeedFilter, FeedLimits, StoreReader, StoredEffect, StoredEvent,
 };
 use stead_model::{
-    Address, EffectId, EntityType, Event, FeedPosition, RecordedEvent, RequestId, SequenceNumber,
-    SubscriptionId, TimestampMs,
+    Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent, RequestId,
+    SequenceNumber, SubscriptionId, TimestampMs,
 };
 use stead_partition::{
     DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
@@ -99,6 +99,10 @@ impl EngineStore for PartitionStore {
             trace: timer.trace,
         });
         Ok((due.collect(), next_due))
+    }
+
+    fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault> {
+        Ok(self.0.blocked_queues().map_err(fault)?.into_keys().collect())
     }
 
     fn subscription_position(

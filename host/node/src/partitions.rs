@@ -36,10 +36,9 @@ use crate::{
 
 /// How long a caller waits for new events before it should read again.
 const NEXT_EVENT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The delay between two looks for the result of a deferred command doubles from the first to the second
 /// The delay before a reader of a feed waits for another entry, if the last one had no event for it.
 const FEED_DELAY: Duration = Duration::from_millis(10);
-/// value.
+/// The delay between two reads of a deferred command's result doubles from the first to the second value.
 const RESULT_DELAY_MIN: Duration = Duration::from_millis(5);
 const RESULT_DELAY_MAX: Duration = Duration::from_millis(320);
 /// How long a reader waits for events or a result, at most.
@@ -295,7 +294,9 @@ impl<G: ActorGuests> Partitions<G> {
             let subscriptions = Arc::clone(&subscriptions);
             let read = move |store: &StoreReader| {
                 let unaccepted = entity_reader::unaccepted_events(store)?;
+                let blocked = store.blocked_queues()?;
                 let status = |(id, consumer): &(SubscriptionId, EventConsumer)| {
+                    let blocked = blocked.iter().filter(|(queue, _)| queue.subscription() == *id);
                     Ok(SubscriptionStatus {
                         subscription: id.to_string(),
                         source: consumer.source().clone(),
@@ -303,6 +304,8 @@ impl<G: ActorGuests> Partitions<G> {
                         is_paused: consumer.is_paused(),
                         partition: partition.get(),
                         unaccepted: unaccepted.get(id).copied().unwrap_or_default(),
+                        blocked_queues: blocked.clone().count() as u64,
+                        parked: blocked.map(|(_, parked)| parked).sum(),
                         unsent_since: entity_reader::unsent_since(store, id, consumer)?,
                     })
                 };

@@ -87,6 +87,10 @@ pub enum PlantedBug {
     SubscriptionPositionOutdated,
     /// A subscription's position is recorded one log entry before the messages for the events up to it.
     SubscriptionPositionEarly,
+    /// A new leader skips the first event after a subscription's position.
+    EventSkippedAfterFailover,
+    /// The outbox sends the events that the store has parked behind a dead letter.
+    ParkedEventsSent,
 }
 
 impl EngineConfig {

@@ -19,12 +19,14 @@
 //!
 //! **Dead letters.** If the receiver keeps failing, the message becomes a dead letter, which waits for
 //! an operator. If the receiver has handled the message, and the sender keeps failing to take the
-//! response, then the response becomes the dead letter: so a retry never repeats the message.
+//! response, then the response becomes the dead letter: so a retry never repeats the message. If an event of a
+//! subscription becomes a dead letter, the store parks the later events of its queue, and the outbox forgets them.
 //!
 //! **Back-pressure.** If many messages are pending, commands of callers are refused. Messages are
 //! always accepted: otherwise two entities that send to each other could block each other. Effects that
 //! don't fit in memory are read from the store later.
 
+mod backlog;
 #[cfg(test)]
 mod tests;
 
@@ -36,6 +38,7 @@ use stead_model::{
     Rejection, RequestId, Sender, SubscriptionId, TimestampMs, TraceContext,
 };
 
+use self::backlog::Backlog;
 use crate::{
     Delivery, EngineConfig, HttpDelivery, PendingEffect, PlantedBug, StoreFault, StoreReader,
     retry_delay::{retry_delay_ms, with_jitter},
@@ -55,6 +58,8 @@ const RECEIVER_FAILURES_MAX: u32 = 8;
 /// events that it has read may exceed it.
 const SUBSCRIPTION_MESSAGES_MAX: usize = 256;
 const SUBSCRIPTION_BYTES_MAX: usize = 1 << 20;
+/// With so many blocked event queues, a subscription reads no further events: its receiver probably fails for all.
+const BLOCKED_QUEUES_MAX: usize = 1_000;
 /// The most messages of a subscription that are sent to one partition at the same time.
 const SENDING_OF_SUBSCRIPTION_MAX: usize = 32;
 /// How long a webhook's request is repeated while it fails: three days. The events behind it stay in the journal.
@@ -94,6 +99,8 @@ pub struct CompletedEffect {
     pub deferred: Option<DeferredResult>,
     /// The partition of the receiver. `None` for an HTTP request.
     receiver: Option<PartitionId>,
+    /// Whether the store may requeue further parked events when it applies the completion.
+    ends_requeued_batch: bool,
 }
 
 /// The result of a client's deferred command.
@@ -114,6 +121,8 @@ pub struct DeadLetter {
     pub response: Option<Effect>,
     /// The sender and the receiver.
     pair: (Address, Receiver),
+    /// Set if the message is an event of a subscription.
+    subscription: Option<SubscriptionId>,
 }
 
 /// A message or an HTTP request that isn't completed.
@@ -138,6 +147,12 @@ struct PendingRequest {
 }
 
 impl PendingRequest {
+    fn is_in_queue_of(&self, other: &Self) -> bool {
+        self.subscription == other.subscription
+            && self.from == other.from
+            && self.receiver() == other.receiver()
+    }
+
     fn receiver(&self) -> Receiver {
         receiver_of(&self.request, self.subscription.as_ref())
     }
@@ -194,12 +209,7 @@ pub struct Outbox {
     unrecorded: Vec<CompletedEffect>,
     /// When the first of them was completed.
     unrecorded_since: TimestampMs,
-    /// The last effect that was in memory.
-    newest: EffectId,
-    /// Set if only the store has the effects after `newest`, up to this log entry.
-    stored_through: Option<LogIndex>,
-    /// The last entry that the store showed when it had no effects after `newest`.
-    read_through: Option<LogIndex>,
+    backlog: Backlog,
     /// The time of the last call.
     now: TimestampMs,
 }
@@ -222,9 +232,7 @@ impl Outbox {
             uncompleted: BTreeMap::new(),
             unrecorded: Vec::new(),
             unrecorded_since: TimestampMs::default(),
-            newest: EffectId::default(),
-            stored_through: Some(LogIndex(0)),
-            read_through: None,
+            backlog: Backlog::new(),
             now: TimestampMs::default(),
         }
     }
@@ -233,19 +241,23 @@ impl Outbox {
     /// store shows.
     pub fn load<S: StoreReader>(&mut self, store: &S, applied: LogIndex) -> Result<(), StoreFault> {
         let OutboxLimits { effects_max, bytes_max } = self.limits;
-        while let Some(through) = self.stored_through
-            && self.read_through.is_none_or(|read| read < applied)
-            && self.messages.len() <= effects_max / 2
-            && self.bytes <= bytes_max / 2
-        {
-            let effects = store.pending_effects(self.newest, effects_max / 2, bytes_max / 2)?;
+        while self.can_load() {
+            let effects = self.backlog.read(store, applied, effects_max / 2, bytes_max / 2)?;
             if effects.is_empty() {
-                self.read_through = Some(applied);
-                self.stored_through = Some(through).filter(|through| applied < *through);
+                break;
             }
             effects.into_iter().for_each(|effect| self.insert(effect));
         }
         Ok(())
+    }
+
+    /// Whether the store has effects for which there is space.
+    pub fn can_load(&self) -> bool {
+        !self.backlog.is_empty() && !self.is_half_full()
+    }
+
+    fn is_half_full(&self) -> bool {
+        self.messages.len() > self.limits.effects_max / 2 || self.bytes > self.limits.bytes_max / 2
     }
 
     fn is_full(&self) -> bool {
@@ -259,7 +271,7 @@ impl Outbox {
 
     /// Whether calls are needed even without new inputs.
     pub fn needs_ticks(&self) -> bool {
-        !self.messages.is_empty() || !self.unrecorded.is_empty() || self.stored_through.is_some()
+        !self.messages.is_empty() || !self.unrecorded.is_empty() || !self.backlog.is_empty()
     }
 
     /// Whether callers' commands to an entity are refused, because it has too many pending messages.
@@ -271,9 +283,7 @@ impl Outbox {
         if self.is_full() {
             return true;
         }
-        let OutboxLimits { effects_max, bytes_max } = self.limits;
-        let is_half_full = self.messages.len() > effects_max / 2 || self.bytes > bytes_max / 2;
-        let own_max = if is_half_full { 1 } else { effects_max / 16 };
+        let own_max = if self.is_half_full() { 1 } else { self.limits.effects_max / 16 };
         self.senders.get(sender).is_some_and(|own| *own >= own_max)
     }
 
@@ -285,33 +295,27 @@ impl Outbox {
         let own = self.subscriptions.get(subscription).copied().unwrap_or_default();
         let all =
             self.subscriptions.values().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
-        let is_half_full = self.messages.len() > effects_max / 2 || self.bytes > bytes_max / 2;
-        self.stored_through.is_none()
+        self.backlog.is_empty()
+            && self.backlog.blocked_queues(subscription) < BLOCKED_QUEUES_MAX
             && own.0 < SUBSCRIPTION_MESSAGES_MAX
             && own.1 < SUBSCRIPTION_BYTES_MAX
-            && (all.0 < effects_max / 4 && all.1 < bytes_max / 4 || own.0 == 0 && !is_half_full)
+            && (all.0 < effects_max / 4 && all.1 < bytes_max / 4
+                || own.0 == 0 && !self.is_half_full())
     }
 
     /// Adds an effect of a committed outcome.
     pub fn add(&mut self, effect: PendingEffect) {
-        if effect.id <= self.newest {
-            // It was read from the store already.
-            return;
-        }
-        if self.stored_through.is_some() || self.is_full() {
-            self.stored_through = Some(effect.id.entry.index);
-        } else {
+        if let Some(effect) = self.backlog.add(effect, !self.is_full()) {
             self.insert(effect);
         }
     }
 
     /// Effects of this log entry must be read from the store.
     pub fn read_later(&mut self, index: LogIndex) {
-        self.stored_through = Some(index);
+        self.backlog.read_later(index);
     }
 
     fn insert(&mut self, effect: PendingEffect) {
-        self.newest = effect.id;
         let PendingEffect { id, from, trace, effect, subscription } = effect;
         let request = match OutgoingRequest::parse(&effect) {
             Ok(Some(request)) => request,
@@ -605,7 +609,12 @@ impl Outbox {
             details: None,
         };
         let deferred = deferred_result(pending, &Err(rejection));
-        let dead_letter = DeadLetter { reason: reason.into(), response, pair };
+        let dead_letter = DeadLetter {
+            reason: reason.into(),
+            response,
+            pair,
+            subscription: pending.subscription.clone(),
+        };
         self.complete(id, Some(dead_letter), deferred, now);
     }
 
@@ -616,33 +625,66 @@ impl Outbox {
         deferred: Option<DeferredResult>,
         now: TimestampMs,
     ) {
-        let Some(pending) = self.messages.remove(&id) else { return };
-        let to = pending.receiver();
-        let PendingRequest { from, subscription, bytes, .. } = pending;
-        self.bytes -= bytes;
-        if let Some(subscription) = subscription {
-            if let Some(own) = self.subscriptions.get_mut(&subscription) {
-                *own = (own.0 - 1, own.1 - bytes);
-            }
-        } else if let Some(count) = self.senders.get_mut(&from) {
-            *count -= 1;
-            if *count == 0 {
-                self.senders.remove(&from);
-            }
-        }
-        let receiver = self.partition_of(&to);
+        let Some(pending) = self.remove(id) else { return };
+        let pair = (pending.from.clone(), pending.receiver());
+        let receiver = self.partition_of(&pair.1);
         // The next leader would send the message again if its dead letter was not committed. So the
         // messages behind it wait for that.
         if dead_letter.is_none() {
-            self.start_next(&(from, to), now);
+            self.start_next(&pair, now);
         }
-        if dead_letter.is_some() {
+        // The events of a batch have consecutive numbers.
+        let ends_requeued_batch = id.is_requeued() && pending.subscription.is_some() && {
+            let next = self.messages.get(&EffectId { number: id.number + 1, ..id });
+            next.is_none_or(|next| !next.is_in_queue_of(&pending))
+        };
+        if dead_letter.is_some() || ends_requeued_batch {
             // The messages behind it wait for the log entry, so it must not be delayed.
             self.unrecorded_since = TimestampMs::default();
         } else if self.unrecorded.is_empty() {
             self.unrecorded_since = now;
         }
-        self.unrecorded.push(CompletedEffect { id, dead_letter, deferred, receiver });
+        self.unrecorded.push(CompletedEffect {
+            id,
+            dead_letter,
+            deferred,
+            receiver,
+            ends_requeued_batch,
+        });
+    }
+
+    /// Removes a message, so that it counts towards no limit.
+    fn remove(&mut self, id: EffectId) -> Option<PendingRequest> {
+        let pending = self.messages.remove(&id)?;
+        self.bytes -= pending.bytes;
+        if let Some(subscription) = &pending.subscription {
+            if let Some(own) = self.subscriptions.get_mut(subscription) {
+                *own = (own.0 - 1, own.1 - pending.bytes);
+            }
+        } else if let Some(count) = self.senders.get_mut(&pending.from) {
+            *count -= 1;
+            if *count == 0 {
+                self.senders.remove(&pending.from);
+            }
+        }
+        Some(pending)
+    }
+
+    /// Forgets the events that the store parks when it applies the entry with this dead letter.
+    fn forget_parked(&mut self, letter: &DeadLetter, index: LogIndex) {
+        self.backlog.queue_blocked(index);
+        let Some(queue) = self.pairs.get_mut(&letter.pair) else { return };
+        let is_parked = |id: &EffectId| {
+            let pending = self.messages.get(id).filter(|_| id.entry.index <= index);
+            pending.is_some_and(|pending| pending.subscription == letter.subscription)
+        };
+        let (parked, others) = queue.drain(..).partition(is_parked);
+        *queue = others;
+        let receiver = self.partition_of(&letter.pair.1);
+        for id in parked {
+            self.remove(id);
+            self.uncompleted.entry(receiver).or_default().remove(&id);
+        }
     }
 
     /// Makes the next message from one entity to another due.
@@ -677,14 +719,22 @@ impl Outbox {
         self.unrecorded.drain(..count).collect()
     }
 
-    /// Completed effects are committed.
-    pub fn recorded(&mut self, effects: &[CompletedEffect]) {
+    /// Completed effects are committed in this log entry.
+    pub fn recorded(&mut self, effects: &[CompletedEffect], index: LogIndex) {
         for effect in effects {
             if let Some(uncompleted) = self.uncompleted.get_mut(&effect.receiver) {
                 uncompleted.remove(&effect.id);
             }
-            if let Some(DeadLetter { pair, .. }) = &effect.dead_letter {
-                self.start_next(pair, self.now);
+            if effect.ends_requeued_batch {
+                self.backlog.read_later(index);
+            }
+            if let Some(letter) = &effect.dead_letter {
+                if letter.subscription.is_some()
+                    && self.planted_bug != Some(PlantedBug::ParkedEventsSent)
+                {
+                    self.forget_parked(letter, index);
+                }
+                self.start_next(&letter.pair, self.now);
             }
         }
     }

@@ -490,10 +490,11 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             match result {
                 Ok(index) => {
                     if let Some(batch) = leadership.in_flight.pop_front() {
-                        if batch.has_subscribed_events {
+                        let has_subscribed_events = batch.has_subscribed_events;
+                        leadership.batch_committed(index, batch);
+                        if has_subscribed_events || leadership.outbox.can_load() {
                             self.engine_actions.push(Action::ApplyForSubscriptions);
                         }
-                        leadership.batch_committed(index, batch);
                     }
                     committed = Some(batch);
                 }
@@ -528,12 +529,12 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
 impl<G: Guests, C> LeaderTerm<G, C> {
     fn batch_committed(&mut self, index: LogIndex, batch: InFlightBatch) {
         self.unapplied.push_back((index, batch.number));
-        self.outbox.recorded(&batch.completed);
         self.add_effects(index, batch.effects);
-        self.subscriptions.recorded(batch.number, &self.outbox);
+        self.outbox.recorded(&batch.completed, index);
         if batch.has_resolved_letters {
             self.outbox.read_later(index);
         }
+        self.subscriptions.recorded(batch.number, &self.outbox);
     }
 
     fn add_effects(&mut self, index: LogIndex, effects: Vec<PendingEffect>) {

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stead_model::{
-    Address, Effect, EffectId, EntityType, Event, FeedPosition, RecordedEvent, RequestDigest,
-    RequestId, SequenceNumber, SubscriptionId, TimerId, TimestampMs, TraceContext, TypeVersion,
+    Address, Effect, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent,
+    RequestDigest, RequestId, SequenceNumber, SubscriptionId, TimerId, TimestampMs, TraceContext,
+    TypeVersion,
 };
 
 /// Reads what has been applied to the partition's store.
@@ -57,6 +58,9 @@ pub trait StoreReader {
         count_max: usize,
         bytes_max: usize,
     ) -> Result<(Vec<DueTimer>, Option<TimestampMs>), StoreFault>;
+
+    /// The event queues whose new events the store parks.
+    fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault>;
 
     /// Where a subscription continues reading the feed.
     fn subscription_position(

@@ -159,7 +159,10 @@ impl Subscriptions {
                 let (from, trace) = (event.recorded.from.clone(), event.trace);
                 Some(EventMessage { from, trace, effect })
             });
-            reader.messages = caused.collect();
+            let is_failover = reader.position.is_none() && position != FeedPosition::default();
+            let skips =
+                is_failover && self.planted_bug == Some(PlantedBug::EventSkippedAfterFailover);
+            reader.messages = caused.skip(usize::from(skips)).collect();
             reader.position = Some(page.position);
             reader.caught_up_at = page.is_last.then_some(applied);
             reader.is_ready = !page.is_last && reader.messages.is_empty();

@@ -12,8 +12,8 @@ use std::{
 use bytes::Bytes;
 use stead_model::{
     Address, Command, Description, EffectId, EntityId, EntityRequest, EntityType, EntryId, Event,
-    FeedPosition, Manifest, Operation, Outcome, Rejection, RequestId, Sender, SequenceNumber,
-    SubscriptionId, Term, TimestampMs, TypeVersion,
+    EventQueueId, FeedPosition, Manifest, Operation, Outcome, Rejection, RequestId, Sender,
+    SequenceNumber, SubscriptionId, Term, TimestampMs, TypeVersion,
 };
 use stead_partition::{
     Action, Deployment, DueTimer, Engine, EngineConfig, EngineContext, EntityRecord, FeedPage,
@@ -127,6 +127,10 @@ impl Guests for EmptyGuests {
 struct EmptyStore;
 
 impl StoreReader for EmptyStore {
+    fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault> {
+        Ok(Vec::new())
+    }
+
     fn subscription_position(&self, _: &SubscriptionId) -> Result<FeedPosition, StoreFault> {
         Ok(FeedPosition::default())
     }

@@ -47,8 +47,8 @@ async fn service_gets_every_event_although_it_and_the_node_fail() {
             let sequence: u64 = event["id"].as_str().expect("a text").parse().expect("a number");
             let source = event["source"].as_str().expect("a text").to_owned();
             let sequences = received.entry(source).or_default();
-            // An event may arrive again, but never after a later one of the same entity.
-            if sequences.last() != Some(&sequence) {
+            // After the crash, the events arrive again whose completion was not committed.
+            if !sequences.contains(&sequence) {
                 sequences.push(sequence);
             }
         }
@@ -72,8 +72,13 @@ async fn service_gets_every_event_although_it_and_the_node_fail() {
     assert!(request.header("webhook-signature").starts_with("v1,"), "{request:?}");
 
     let letters = async || node.admin_get_json("/dead-letters").await["dead-letters"].clone();
-    let are_refused = async || letters().await.as_array().is_some_and(|all| all.len() == 60);
-    node.wait_until("refused events are dead letters", are_refused).await;
+    let are_refused = async || {
+        letters()
+            .await
+            .as_array()
+            .is_some_and(|all| all.iter().map(|letter| &letter["parked"]).eq(&[19; 3]))
+    };
+    node.wait_until("the events behind refused ones are parked", are_refused).await;
     let letter = &letters().await[0];
     assert_eq!(letter["reason"], "request-refused: status 422");
     assert_eq!(letter["to"], url("/refuse"));

@@ -9,7 +9,7 @@ use stead_model::{
 use stead_node::INJECTED_PANIC;
 use stead_partition::{Deployment, GuestFault, Guests};
 
-use crate::test_entity::{ANNOUNCED, COMMANDS, PANIC, QUERY, State, TRAP, TYPE};
+use crate::test_entity::{ANNOUNCED, COMMANDS, PANIC, QUERY, RECEIVE, State, TRAP, TYPE};
 
 /// Runs the test entity.
 #[derive(Default)]
@@ -63,7 +63,7 @@ pub fn deployment(version: TypeVersion) -> Deployment<()> {
 pub fn manifest() -> Manifest {
     let announcements = Subscription {
         source: TYPE.parse().expect("a type's name"),
-        events: [(ANNOUNCED.to_owned(), "put".to_owned())].into(),
+        events: [(ANNOUNCED.to_owned(), RECEIVE.to_owned())].into(),
         key: Some("to".into()),
         paused: false,
         since: None,

@@ -1,4 +1,4 @@
-//! The simulated operator: deploys types and drains nodes during the faults.
+//! The simulated operator: deploys types, drains nodes and resolves dead letters during the faults.
 
 use std::{
     collections::BTreeMap,
@@ -63,7 +63,7 @@ impl Operator {
             let results = self.results.lock().unwrap_or_else(PoisonError::into_inner);
             results.through > SequenceNumber(0)
         };
-        let pause = if is_deployed { PAUSE_MS_MAX } else { 300 };
+        let pause = if is_deployed && !self.is_stopping { PAUSE_MS_MAX } else { 300 };
         self.next_at = now + 50 + self.random.below(pause);
         let nodes: Vec<NodeId> = machines.iter().filter_map(|machine| machine.node).collect();
         let (Some(machine), Some(node)) =
@@ -72,6 +72,7 @@ impl Operator {
             return;
         };
         let Some(running) = &machine.running else { return };
+        self.resolve_dead_letters(machine);
         if self.is_stopping {
             let draining = running.node.core.decisions.current().draining;
             if let Some(node) = draining.first() {
@@ -105,6 +106,22 @@ impl Operator {
             }
             result.ok()
         }
+    }
+
+    /// Retries or drops each dead letter of a subscription.
+    fn resolve_dead_letters(&mut self, machine: &Machine) {
+        let Some(running) = &machine.running else { return };
+        let (node, trace, mut random) =
+            (Arc::clone(&running.node), self.trace.clone(), self.random.fork());
+        running.spawn(async move {
+            let letters = node.core.router.dead_letters(100).await.unwrap_or_default();
+            for letter in letters.iter().filter(|letter| letter.subscription.is_some()) {
+                let (Ok(from), Ok(id)) = (letter.from.parse(), letter.id.parse()) else { continue };
+                let is_retried = random.one_in(2);
+                let result = node.core.resolve_dead_letter(from, id, is_retried).await;
+                trace.note(format_args!("operator: {letter:?}, retried: {is_retried}: {result:?}"));
+            }
+        });
     }
 
     fn deploy(&mut self, machine: &Machine) {

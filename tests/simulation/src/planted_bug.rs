@@ -44,6 +44,8 @@ impl PlantedBug {
         (Self::Engine(EngineBug::MessageRepliesDeletedEarly), "message-replies-deleted-early"),
         (Self::Engine(EngineBug::SubscriptionPositionOutdated), "subscription-position-outdated"),
         (Self::Engine(EngineBug::SubscriptionPositionEarly), "subscription-position-early"),
+        (Self::Engine(EngineBug::EventSkippedAfterFailover), "event-skipped-after-failover"),
+        (Self::Engine(EngineBug::ParkedEventsSent), "parked-events-sent"),
         (Self::Cluster(ClusterBug::RefusedRetryIsFinal), "refused-retry-is-final"),
     ];
 

@@ -148,6 +148,7 @@ impl World {
                     node.id() == *voter
                         && *node.consensus.applied(partition).borrow() == committed
                         && effects.is_ok_and(|effects| effects.is_empty())
+                        && store.blocked_queues().is_ok_and(|queues| queues.is_empty())
                         && due_timers.is_ok_and(|(timers, _)| timers.is_empty())
                 })
             };

@@ -6,11 +6,12 @@ use stead_model::{Effect, Event, Lifecycle, Message, Outcome, Rejection, Timer};
 /// The type's name.
 pub const TYPE: &str = "thing";
 /// The type's commands.
-pub const COMMANDS: [&str; 12] = [
+pub const COMMANDS: [&str; 13] = [
     "put",
     "many",
     "send",
     "announce",
+    RECEIVE,
     "set-timer",
     "cancel-timer",
     "look",
@@ -26,6 +27,8 @@ pub const TRAP: &str = "trap";
 pub const PANIC: &str = "panic";
 /// The event to which the type subscribes. It is sent to the entity that its field `to` names.
 pub const ANNOUNCED: &str = "announced";
+/// The command that gets such an event. It is rejected in every fourth state.
+pub const RECEIVE: &str = "receive";
 /// The type's query.
 pub const QUERY: &str = "show";
 
@@ -68,7 +71,8 @@ impl State {
         let events = match command {
             "put" | "send" | "announce" | "set-timer" | "cancel-timer" => 1,
             "many" => 1 + body.len() as u64 % 5,
-            "refuse" | TRAP => {
+            RECEIVE if self.count % 4 != 3 => 1,
+            "refuse" | RECEIVE | TRAP => {
                 return Err(Rejection {
                     status: 422,
                     code: "refused".into(),

@@ -23,8 +23,9 @@ use super::{
     seal,
     segment::{GroupHeader, SegmentHeader, encode_header},
     store::{
-        BlockChecksumsRow, DeadLetterRow, EffectRow, EntityRow, EventRow, MembershipRow,
-        OutcomeRow, OutcomesRow, PurgeRow, ReplyRow, SnapshotRow, StateRow, TimerRow,
+        BlockChecksumsRow, BlockedQueueRow, DeadLetterRow, EffectRow, EntityRow, EventRow,
+        MembershipRow, OutcomeRow, OutcomesRow, PurgeRow, ReplyRow, SnapshotRow, StateRow,
+        TimerRow,
     },
     unseal,
 };
@@ -98,6 +99,7 @@ decoded_text! {
     OutcomesRow<'_> => OutcomesRow<'a>,
     DeadLetterRow<'static> => DeadLetterRow<'a>,
     (u64, u64) => (u64, u64),
+    BlockedQueueRow => BlockedQueueRow,
     EntryPlaceRecord => EntryPlaceRecord,
     MembershipRow<'static> => MembershipRow<'a>,
     BlockChecksumsRow<'static> => BlockChecksumsRow<'a>
@@ -428,6 +430,13 @@ fn store_rows_match_golden_files() {
     check_row("row-dead-letter", Kind::DeadLetter, &[9; 20], &letter);
     check_row("row-timer", Kind::Timer, b"\0\0\0\0\0\0\0\x01key", &timer);
     check_row("row-effect", Kind::Effect, &[8; 20], &effect);
+    check_row("row-parked-event", Kind::ParkedEvent, &[8; 20], &effect);
+    let queue = BlockedQueueRow {
+        first: 1 << 62,
+        end: (1 << 62) + 7,
+        last_requeued: Some((3, 300, 1 << 31)),
+    };
+    check_row("row-blocked-queue", Kind::BlockedQueue, b"order/carts\0cart/42\0", &queue);
     let position = EntryPlaceRecord::from(FeedPosition { entry: ENTRY, number: 300 });
     check_row("row-subscription", Kind::Subscription, b"order/carts", &position);
     check_row("row-caller-reply", Kind::CallerReply, b"\0\0\0\0\0\0\0\x01key", &reply());

@@ -56,6 +56,8 @@ pub(crate) enum Kind {
     DeadLetter = 24,
     Outcomes = 25,
     Subscription = 26,
+    BlockedQueue = 27,
+    ParkedEvent = 28,
     /// Rows that are sent to another node; never on disk.
     Rows = 19,
 }

@@ -129,6 +129,15 @@ pub(crate) struct DeadLetterRow<'a> {
     pub(crate) effect: Bytes<'a>,
 }
 
+/// An event queue whose events are parked. Their numbers are `first..end`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct BlockedQueueRow {
+    pub(crate) first: u64,
+    pub(crate) end: u64,
+    /// The effect whose completion requeues the next events. `None` while the queue has a dead letter.
+    pub(crate) last_requeued: Option<(u64, u64, u32)>,
+}
+
 /// A timer of an entity.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct TimerRow<'a> {

@@ -1,12 +1,12 @@
 //! Applies entries to a store. Deterministic: the result depends only on the entries and the rows,
 //! so that replicas stay equal.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use redb::{ReadableTable, Table, WriteTransaction};
 use stead_model::{
-    Address, Entry, Item, Lifecycle, LogIndex, OutcomeItem, RequestId, SequenceNumber,
-    SnapshotItem, TimestampMs,
+    Address, EffectId, Entry, EventQueueId, Item, Lifecycle, LogIndex, OutcomeItem, RequestId,
+    SequenceNumber, SnapshotItem, TimestampMs,
 };
 
 use super::{
@@ -34,6 +34,15 @@ pub(super) struct CachedEntity {
     last: u64,
 }
 
+/// What the items of one log entry have requested for event queues.
+#[derive(Default)]
+pub(super) struct QueueChanges {
+    /// The queues with a new dead letter, and the letter's id.
+    pub(super) to_block: BTreeMap<EventQueueId, EffectId>,
+    /// The queues whose next parked events are due.
+    pub(super) to_requeue: Vec<EventQueueId>,
+}
+
 /// The open tables of one transaction.
 pub(super) struct ApplyTransaction<'t> {
     transaction: &'t WriteTransaction,
@@ -56,6 +65,9 @@ pub(super) struct ApplyTransaction<'t> {
     pub(super) timers: Table<'t, (u64, &'static str), &'static [u8]>,
     pub(super) due_timers: Table<'t, (u64, u64, &'static str), ()>,
     pub(super) subscriptions: Table<'t, &'static str, &'static [u8]>,
+    pub(super) blocked_queues: Table<'t, &'static [u8], &'static [u8]>,
+    pub(super) parked_events: Table<'t, &'static [u8], &'static [u8]>,
+    pub(super) queue_changes: QueueChanges,
     /// The approximate number of written bytes.
     pub(super) bytes: u64,
     /// The membership, if an entry of this transaction changed it.
@@ -89,6 +101,9 @@ impl<'t> ApplyTransaction<'t> {
             timers: transaction.open_table(tables::TIMERS)?,
             due_timers: transaction.open_table(tables::DUE_TIMERS)?,
             subscriptions: transaction.open_table(tables::SUBSCRIPTIONS)?,
+            blocked_queues: transaction.open_table(tables::BLOCKED_QUEUES)?,
+            parked_events: transaction.open_table(tables::PARKED_EVENTS)?,
+            queue_changes: QueueChanges::default(),
             bytes: 0,
             membership: None,
         })
@@ -117,7 +132,7 @@ impl<'t> ApplyTransaction<'t> {
             return Err(StoreError::InconsistentEntry { index, reason });
         }
         let entry_id = entry.id();
-        let (mut effects, mut resolved, mut outcomes) = (0, 0, Vec::new());
+        let (mut effects, mut requeued, mut outcomes) = (0, EffectId::FIRST_REQUEUED, Vec::new());
         for item in &entry.items {
             match item {
                 Item::Outcome(outcome) => {
@@ -132,15 +147,16 @@ impl<'t> ApplyTransaction<'t> {
                 }
                 Item::CompletedEffects(effects) => {
                     for effect in effects {
-                        self.effects.remove(tables::effect_key(*effect))?;
+                        self.complete_effect(*effect)?;
                     }
                 }
                 Item::DeadLetter { id, reason, response } => {
                     self.add_dead_letter(*id, reason, response.as_ref(), entry.appended_at)?;
                 }
                 Item::ResolvedDeadLetter { id, is_retried } => {
-                    self.resolve_dead_letter(*id, *is_retried, (entry_id, resolved))?;
-                    resolved += 1;
+                    let new_id = EffectId { entry: entry_id, number: requeued };
+                    self.resolve_dead_letter(*id, *is_retried, new_id)?;
+                    requeued += 1;
                 }
                 Item::CompletedStream(stream, before) => self.complete_stream(*stream, *before)?,
                 Item::DeferredResult { address, request_id, result, expires_at } => {
@@ -169,6 +185,7 @@ impl<'t> ApplyTransaction<'t> {
                 }
             }
         }
+        self.change_queues(entry_id, requeued)?;
         self.record_outcomes(entry, outcomes)?;
         self.delete_expired_replies(entry.appended_at, entry.items.len())?;
         self.purge(entry.items.len() as u64 * PURGED_EVENTS_PER_ITEM)?;

@@ -1,10 +1,7 @@
 //! Dead letters: messages whose receivers kept failing. They wait for an operator.
 
 use redb::{ReadTransaction, ReadableTable};
-use stead_model::{
-    Address, Effect, EffectId, EntryId, OutgoingRequest, Rejection, SubscriptionId, TimestampMs,
-    TraceContext,
-};
+use stead_model::{Address, Effect, EffectId, OutgoingRequest, Rejection, TimestampMs};
 
 use super::{
     StoreError,
@@ -14,22 +11,11 @@ use super::{
 };
 use crate::format::{Bytes, Kind, seal, store::DeadLetterRow, unseal};
 
-/// What resolved letters send is numbered from here, behind all effects of their entry's outcomes.
-const RESOLVED_FROM: u32 = 1 << 31;
-
 /// A message that isn't sent any more.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredDeadLetter {
-    /// Identifies it within the partition.
-    pub id: EffectId,
-    /// The entity that sent the message.
-    pub from: Address,
-    /// The trace context of what the message causes.
-    pub trace: TraceContext,
-    /// The message.
-    pub effect: Effect,
-    /// Set for a message that an event causes through a subscription.
-    pub subscription: Option<SubscriptionId>,
+    /// The message, with the id that it had while it was pending.
+    pub message: StoredEffect,
     /// When it became a dead letter.
     pub at: TimestampMs,
     /// The last error.
@@ -49,9 +35,10 @@ impl ApplyTransaction<'_> {
         let Some(mut effect) = self.effects.remove(key)?.map(|row| row.value().to_vec()) else {
             return Ok(());
         };
+        let message = effects::decode(id, &effect)?;
+        self.queue_changes.to_block.extend(message.queue().map(|queue| (queue, id)));
         if let Some(response) = response {
-            let message = effects::decode(id, &effect)?;
-            effect = effects::encode(id, &message.from, message.trace, response, None);
+            effect = effects::encode(id, &effects::row(&message.from, message.trace, response));
         }
         let row = DeadLetterRow { at: at.get(), reason, effect: Bytes(&effect) };
         let sealed = seal(Kind::DeadLetter, &tables::effect_key_bytes(key), &row);
@@ -60,27 +47,29 @@ impl ApplyTransaction<'_> {
         Ok(())
     }
 
-    /// Deletes a dead letter. If it is retried, the message becomes pending again: as the nth resolved letter of
-    /// this entry. Otherwise the sender gets a rejection, if it waits for a response.
+    /// Deletes a dead letter. If it is retried, the message becomes pending again, under `new_id`.
+    /// Otherwise the sender gets a rejection, if it waits for a response.
     pub(super) fn resolve_dead_letter(
         &mut self,
         id: EffectId,
         is_retried: bool,
-        (entry, nth): (EntryId, u32),
+        new_id: EffectId,
     ) -> Result<(), StoreError> {
         let key = tables::effect_key(id);
         let Some(sealed) = self.dead_letters.remove(key)?.map(|row| row.value().to_vec()) else {
             return Ok(());
         };
-        let letter = decode(id, &sealed)?;
+        let letter = decode(id, &sealed)?.message;
+        if let Some(queue) = letter.queue() {
+            return self.continue_queue(queue, is_retried.then_some(&letter));
+        }
         let effect = match is_retried {
             true => Some(letter.effect),
             false => dropped_response(&letter.from, &letter.effect),
         };
-        let new = EffectId { entry, number: RESOLVED_FROM + nth };
-        let subscription = letter.subscription.as_ref();
+
         effect.map_or(Ok(()), |effect| {
-            self.insert_effect(new, &letter.from, letter.trace, &effect, subscription)
+            self.insert_effect(new_id, &effects::row(&letter.from, letter.trace, &effect))
         })
     }
 }
@@ -116,7 +105,7 @@ pub(super) fn exists(
     from: &Address,
     id: EffectId,
 ) -> Result<bool, StoreError> {
-    Ok(get(read, id)?.is_some_and(|letter| letter.from == *from))
+    Ok(get(read, id)?.is_some_and(|letter| letter.message.from == *from))
 }
 
 /// The dead letter with this id.
@@ -134,13 +123,8 @@ fn decode(id: EffectId, sealed: &[u8]) -> Result<StoredDeadLetter, StoreError> {
     let row: DeadLetterRow<'_> = unseal(Kind::DeadLetter, &key, sealed).map_err(|error| {
         StoreError::Decode { table: "dead-letters", key: id.to_string(), error }
     })?;
-    let StoredEffect { from, trace, effect, subscription, .. } = effects::decode(id, row.effect.0)?;
     Ok(StoredDeadLetter {
-        id,
-        from,
-        trace,
-        effect,
-        subscription,
+        message: effects::decode(id, row.effect.0)?,
         at: TimestampMs(row.at),
         reason: row.reason.to_owned(),
     })

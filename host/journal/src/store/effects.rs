@@ -4,12 +4,12 @@ use std::ops::Bound;
 
 use redb::ReadTransaction;
 use stead_model::{
-    Address, Effect, EffectId, EntryId, OutcomeItem, SubscriptionId, Timer, TimestampMs,
-    TraceContext,
+    Address, Effect, EffectId, EntryId, EventQueueId, OutcomeItem, SubscriptionId, Timer,
+    TimestampMs, TraceContext,
 };
 
 use super::{StoreError, apply::ApplyTransaction, tables};
-use crate::format::{Bytes, Kind, seal, store::EffectRow, unseal};
+use crate::format::{Bytes, DecodeError, Kind, seal, store::EffectRow, unseal};
 
 /// An effect that isn't completed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +24,29 @@ pub struct StoredEffect {
     pub effect: Effect,
     /// Set for a message that an event causes through a subscription.
     pub subscription: Option<SubscriptionId>,
+}
+
+impl StoredEffect {
+    /// The event queue, if the effect sends an event of a subscription.
+    #[must_use]
+    pub fn queue(&self) -> Option<EventQueueId> {
+        Some(EventQueueId::of(self.subscription.as_ref()?, &self.from, &self.effect))
+    }
+
+    pub(super) fn row(&self) -> EffectRow<'_> {
+        let subscription = self.subscription.as_ref().map(SubscriptionId::as_str);
+        EffectRow { subscription, ..row(&self.from, self.trace, &self.effect) }
+    }
+
+    pub(super) fn from_row(id: EffectId, row: &EffectRow<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            id,
+            from: row.from.try_into()?,
+            trace: row.trace.into(),
+            effect: Effect { kind: row.kind.to_owned(), body: row.body.0.to_vec() },
+            subscription: row.subscription.map(SubscriptionId::from),
+        })
+    }
 }
 
 impl ApplyTransaction<'_> {
@@ -43,7 +66,7 @@ impl ApplyTransaction<'_> {
             let id = EffectId { entry, number: *number };
             *number += 1;
             if !Timer::is_changed_by(effect) {
-                self.insert_effect(id, &outcome.address, trace, effect, None)?;
+                self.insert_effect(id, &row(&outcome.address, trace, effect))?;
             } else if !outcome.lifecycle.is_deleted() {
                 self.change_timer(at, id, &outcome.address, trace, effect)?;
             }
@@ -51,37 +74,38 @@ impl ApplyTransaction<'_> {
         Ok(())
     }
 
+    pub(super) fn complete_effect(&mut self, id: EffectId) -> Result<(), StoreError> {
+        let removed = self.effects.remove(tables::effect_key(id))?.filter(|_| id.is_requeued());
+        let requeued = removed.map(|sealed| decode(id, sealed.value())).transpose()?;
+        requeued.map_or(Ok(()), |effect| self.complete_requeued(&effect))
+    }
+
     pub(super) fn insert_effect(
         &mut self,
         id: EffectId,
-        from: &Address,
-        trace: TraceContext,
-        effect: &Effect,
-        subscription: Option<&SubscriptionId>,
+        row: &EffectRow<'_>,
     ) -> Result<(), StoreError> {
-        let sealed = encode(id, from, trace, effect, subscription);
+        let sealed = encode(id, row);
         self.bytes += sealed.len() as u64 + 20;
         self.effects.insert(tables::effect_key(id), sealed.as_slice())?;
         Ok(())
     }
 }
 
-/// Encodes the row of an effect.
-pub(super) fn encode(
-    id: EffectId,
-    from: &Address,
-    trace: TraceContext,
-    effect: &Effect,
-    subscription: Option<&SubscriptionId>,
-) -> Vec<u8> {
-    let row = EffectRow {
+/// The row of an entity's own effect.
+pub(super) fn row<'a>(from: &'a Address, trace: TraceContext, effect: &'a Effect) -> EffectRow<'a> {
+    EffectRow {
         from: from.into(),
         trace: trace.into(),
         kind: &effect.kind,
         body: Bytes(&effect.body),
-        subscription: subscription.map(SubscriptionId::as_str),
-    };
-    seal(Kind::Effect, &tables::effect_key_bytes(tables::effect_key(id)), &row)
+        subscription: None,
+    }
+}
+
+/// Encodes the row of an effect.
+pub(super) fn encode(id: EffectId, row: &EffectRow<'_>) -> Vec<u8> {
+    seal(Kind::Effect, &tables::effect_key_bytes(tables::effect_key(id)), row)
 }
 
 /// The effects after `after`, in order. Returns at most `count_max` and about `bytes_max`, but at least
@@ -122,11 +146,5 @@ pub(super) fn decode(id: EffectId, sealed: &[u8]) -> Result<StoredEffect, StoreE
     let error = |error| StoreError::Decode { table: "effects", key: id.to_string(), error };
     let key = tables::effect_key_bytes(tables::effect_key(id));
     let row: EffectRow<'_> = unseal(Kind::Effect, &key, sealed).map_err(error)?;
-    Ok(StoredEffect {
-        id,
-        from: row.from.try_into().map_err(error)?,
-        trace: row.trace.into(),
-        effect: Effect { kind: row.kind.to_owned(), body: row.body.0.to_vec() },
-        subscription: row.subscription.map(SubscriptionId::from),
-    })
+    StoredEffect::from_row(id, &row).map_err(error)
 }

@@ -22,6 +22,9 @@
 //! | `outcomes` | log index | the causes of an entry's outcomes, and the numbers of their events |
 //! | `traces` | trace, log index, number | an outcome that belongs to a trace |
 //! | `completed-streams` | stream | the log index before which all its effects are completed |
+//! | `subscriptions` | subscription | its position in the feed |
+//! | `blocked-queues` | event queue | the numbers of its parked events |
+//! | `parked-events` | event queue, number | an event that waits behind a dead letter |
 //!
 //! The checksum of a value covers its key, and every block of the file is checked when it is read;
 //! see [`file`]. redb panics on some corrupted pages. The panic is caught, and is handled like any
@@ -39,6 +42,7 @@ mod import;
 mod membership;
 mod message_replies;
 mod outcomes;
+mod parked_events;
 mod reader;
 mod replies;
 mod subscriptions;

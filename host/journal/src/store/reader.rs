@@ -1,17 +1,17 @@
 //! Reads a store. Readers see all applied entries, and never wait for the writer.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use redb::{ReadableDatabase, ReadableTableMetadata};
 use stead_model::{
-    Address, EffectId, EntityId, EntityType, Event, FeedPosition, MessageId, RequestDigest,
-    RequestId, SequenceNumber, SubscriptionId, TimestampMs, TraceId, TypeVersion,
+    Address, EffectId, EntityId, EntityType, Event, EventQueueId, FeedPosition, MessageId,
+    RequestDigest, RequestId, SequenceNumber, SubscriptionId, TimestampMs, TraceId, TypeVersion,
 };
 
 use super::{
     CausingCommand, FeedFilter, FeedLimits, FeedPage, Store, StoreError, StoredDeadLetter,
     StoredEffect, StoredTimer, TracedOutcome, apply::last_sequence, dead_letters, effects, feed,
-    message_replies, outcomes::CauseReader, subscriptions, tables, timers, traces,
+    message_replies, outcomes::CauseReader, parked_events, subscriptions, tables, timers, traces,
 };
 use crate::{
     JournalError,
@@ -338,6 +338,14 @@ impl StoreReader {
         limits: FeedLimits,
     ) -> Result<Option<FeedPage>, JournalError> {
         self.read(|read| feed::read(read, after, filter, limits))
+    }
+
+    /// The event queues whose events are parked, each with the number of these events.
+    ///
+    /// # Errors
+    /// As [`Self::entity`].
+    pub fn blocked_queues(&self) -> Result<BTreeMap<EventQueueId, u64>, JournalError> {
+        self.read(parked_events::blocked_queues)
     }
 
     /// Where a subscription continues reading the feed.

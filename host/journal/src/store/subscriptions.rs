@@ -3,7 +3,7 @@
 use redb::ReadTransaction;
 use stead_model::{EffectId, EntryId, EventMessage, FeedPosition, SubscriptionId};
 
-use super::{StoreError, apply::ApplyTransaction, tables};
+use super::{StoreError, apply::ApplyTransaction, effects::StoredEffect, tables};
 use crate::format::{Kind, ids::EntryPlaceRecord, seal, unseal};
 
 impl ApplyTransaction<'_> {
@@ -20,10 +20,14 @@ impl ApplyTransaction<'_> {
         let key = subscription.as_str();
         let sealed = seal(Kind::Subscription, key.as_bytes(), &EntryPlaceRecord::from(position));
         self.subscriptions.insert(key, sealed.as_slice())?;
-        for EventMessage { from, trace, effect } in messages {
+        for EventMessage { from, trace, effect } in messages.iter().cloned() {
             let id = EffectId { entry, number: *number };
             *number += 1;
-            self.insert_effect(id, from, *trace, effect, Some(subscription))?;
+            let event =
+                StoredEffect { id, from, trace, effect, subscription: Some(subscription.clone()) };
+            if !self.park_if_blocked(&event)? {
+                self.insert_effect(id, &event.row())?;
+            }
         }
         Ok(())
     }

@@ -45,6 +45,13 @@ pub(super) const DUE_TIMERS: TableDefinition<(u64, u64, &str), ()> =
 pub(super) const SUBSCRIPTIONS: TableDefinition<&str, &[u8]> =
     TableDefinition::new("subscriptions");
 
+/// The event queues whose events are parked, by id.
+pub(super) const BLOCKED_QUEUES: TableDefinition<&[u8], &[u8]> =
+    TableDefinition::new("blocked-queues");
+/// Parked events, by queue and number.
+pub(super) const PARKED_EVENTS: TableDefinition<&[u8], &[u8]> =
+    TableDefinition::new("parked-events");
+
 /// Creates all tables, so that readers never miss one.
 pub(super) fn create_all(write: &WriteTransaction) -> Result<(), StoreError> {
     write.open_table(STATE)?;
@@ -65,6 +72,8 @@ pub(super) fn create_all(write: &WriteTransaction) -> Result<(), StoreError> {
     write.open_table(TIMERS)?;
     write.open_table(DUE_TIMERS)?;
     write.open_table(SUBSCRIPTIONS)?;
+    write.open_table(BLOCKED_QUEUES)?;
+    write.open_table(PARKED_EVENTS)?;
     Ok(())
 }
 

@@ -133,6 +133,8 @@ fn pending_effect(
         return Ok(Some(TracedEffect { effect: stored.effect, dead_letter: None }));
     }
     let letter = dead_letters::get(read, id)?;
-    Ok(letter
-        .map(|letter| TracedEffect { effect: letter.effect, dead_letter: Some(letter.reason) }))
+    Ok(letter.map(|letter| TracedEffect {
+        effect: letter.message.effect,
+        dead_letter: Some(letter.reason),
+    }))
 }

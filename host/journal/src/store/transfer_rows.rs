@@ -32,7 +32,7 @@ const MESSAGE_REPLIES: u8 = 10;
 /// The number of the table `completed-streams`.
 const COMPLETED_STREAMS: u8 = 11;
 /// The number of tables.
-pub(super) const TABLE_COUNT: u8 = 18;
+pub(super) const TABLE_COUNT: u8 = 20;
 
 /// The error for a key that can't be decoded.
 fn invalid_key(table: &'static str) -> StoreError {
@@ -200,6 +200,8 @@ pub(super) fn read(
             |bytes| text(bytes, 0),
             value_bytes
         ),
+        18 => read!(tables::BLOCKED_QUEUES, &[u8], |key: &[u8]| key.to_vec(), Some, value_bytes),
+        19 => read!(tables::PARKED_EVENTS, &[u8], |key: &[u8]| key.to_vec(), Some, value_bytes),
         _ => Ok(false),
     }
 }
@@ -257,6 +259,8 @@ pub(super) fn write(
         15 => write!(tables::OUTCOMES, number(key, 0), value),
         16 => write!(tables::TRACES, trace_key(key), ()),
         17 => write!(tables::SUBSCRIPTIONS, text(key, 0), value),
+        18 => write!(tables::BLOCKED_QUEUES, Some(key), value),
+        19 => write!(tables::PARKED_EVENTS, Some(key), value),
         other => {
             let reason = format!("a row belongs to the unknown table {other}");
             return Err(StoreError::Corrupted { location: "the received rows".into(), reason });

@@ -12,6 +12,7 @@ mod golden_journals;
 mod log_compaction;
 mod messages;
 mod outcomes;
+mod parked_events;
 mod store_transfer;
 mod timers;
 

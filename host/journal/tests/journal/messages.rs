@@ -158,7 +158,7 @@ fn dead_letter_is_sent_again_under_a_new_id_or_dropped() {
     assert_eq!(harness.effects(EffectId::default(), 9), [(effect(1, 2), vec![2])]);
     let letters = |harness: &Harness| {
         let letters = harness.journal.reader(PARTITION).dead_letters(9).expect("it is readable");
-        letters.into_iter().map(|letter| (letter.id, letter.reason)).collect::<Vec<_>>()
+        letters.into_iter().map(|letter| (letter.message.id, letter.reason)).collect::<Vec<_>>()
     };
     let all = [0, 1].map(|number| (effect(1, number), "it traps".to_owned()));
     assert_eq!(letters(&harness), all);

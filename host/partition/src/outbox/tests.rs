@@ -146,7 +146,7 @@ fn stream_is_completed_only_before_uncommitted_completions() {
     assert_eq!(completed_before(&mut outbox, 9), 3);
     outbox.not_recorded(completed);
     let completed = outbox.take_unrecorded();
-    outbox.recorded(&completed);
+    outbox.recorded(&completed, LogIndex(100));
     assert_eq!(completed_before(&mut outbox, 10), 8);
 }
 
@@ -218,7 +218,7 @@ fn message_to_a_failing_receiver_becomes_a_dead_letter() {
     let reason = letter.dead_letter.as_ref().map(|letter| &*letter.reason);
     assert_eq!((letter.id.entry, reason), (entry(1), Some("it traps")));
     assert_eq!(send(&mut outbox, now), [], "the next leader could send it again");
-    outbox.recorded(&[letter]);
+    outbox.recorded(&[letter], LogIndex(100));
     assert_eq!(send(&mut outbox, now)[0].0, "2");
 }
 
@@ -394,4 +394,18 @@ fn event_that_its_subscriber_rejects_becomes_a_dead_letter() {
     let letters = completed.iter().map(|effect| (effect.id.entry.index.get(), &effect.dead_letter));
     let letters: Vec<_> = letters.map(|(index, letter)| (index, letter.is_some())).collect();
     assert_eq!(letters, [(1, true), (2, false)]);
+}
+
+/// New effects were read from the store until it had applied the last of them. Under load that never happened, and
+/// subscriptions read no events meanwhile.
+#[test]
+fn outbox_catches_up_although_the_store_stays_behind() {
+    let (mut outbox, store) = (outbox(LIMITS), MemoryStore::default());
+    store.effects.borrow_mut().push(effect(1, "a", "b", None));
+    outbox.read_later(LogIndex(1));
+    outbox.add(effect(2, "a", "b", None));
+    assert_eq!(send(&mut outbox, NOW), []);
+    outbox.load(&store, LogIndex(1)).expect("readable");
+    assert!(outbox.accepts_events_of(&"thing/others".into()));
+    assert_eq!((outbox.len(), &*send(&mut outbox, NOW)[0].0), (2, "1"));
 }

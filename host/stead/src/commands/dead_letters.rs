@@ -8,7 +8,7 @@ use crate::{
     client::{Request, entity_path, path_segment},
     client_flags::{ClientFlags, Session},
     error::CliError,
-    output::{Table, escape_controls, format_timestamp},
+    output::{Table, escape_controls, format_count, format_timestamp},
 };
 
 /// List messages whose receivers kept failing, send them again, or drop them.
@@ -65,13 +65,22 @@ async fn list(session: &Session) -> Result<(), CliError> {
         screen.detail("there are no dead letters");
         return Ok(());
     }
-    let mut table = Table::new(["sender", "id", "receiver", "command", "since", "last error"]);
+    let mut table = Table::new([
+        "sender",
+        "id",
+        "receiver",
+        "command",
+        "parked behind it",
+        "since",
+        "last error",
+    ]);
     for letter in dead_letters {
         table.add_row([
             escape_controls(&letter.from),
             letter.id,
             escape_controls(&letter.to),
             letter.command,
+            format_count(letter.parked),
             format_timestamp(letter.since),
             escape_controls(&letter.reason),
         ]);

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use stead_model::{
-    Address, Effect, EffectId, Entry, Item, Message, MessageId, MessageStream, OutcomeItem,
-    OutgoingRequest, RequestDigest, RequestId, Timer,
+    Address, Effect, EffectId, Entry, Item, Message, MessageId, MessageStream, Outcome,
+    OutcomeItem, OutgoingRequest, RequestDigest, RequestId, Timer,
 };
 
 use super::{Observation, Property};
@@ -54,12 +54,19 @@ impl Linearizable {
             return Err(format!("{address}: no client sent request {}", outcome.request_id));
         };
         let history = self.histories.entry(address.clone()).or_default();
-        let Ok(mut expected) = history.state.handle(name, body) else {
-            return Err(format!("{address}: {name} was recorded, but must be rejected"));
+        let expected = match (history.state.handle(name, body), outcome.request_id.is_for_effect())
+        {
+            (Ok(expected), false) => expected,
+            (Ok(expected), true) => {
+                Outcome { reply: Message::encode_result(&Ok(expected.reply)), ..expected }
+            }
+            (Err(rejection), true) => {
+                Outcome { reply: Message::encode_result(&Err(rejection)), ..Outcome::default() }
+            }
+            (Err(_), false) => {
+                return Err(format!("{address}: {name} was recorded, but must be rejected"));
+            }
         };
-        if outcome.request_id.is_for_effect() {
-            expected.reply = Message::encode_result(&Ok(expected.reply));
-        }
         if (&expected.events, &expected.reply, &expected.effects, expected.lifecycle)
             != (&outcome.events, &outcome.reply, &outcome.effects, outcome.lifecycle)
         {

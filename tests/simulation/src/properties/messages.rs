@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use stead_model::{Address, Effect, EffectId, Entry, Item, Message, RequestId};
 
 use super::{Observation, Property};
+use crate::test_entity::RECEIVE;
 
 #[derive(Default)]
 pub(super) struct Messages {
@@ -36,13 +37,13 @@ impl Property for Messages {
                 let mut number = 0;
                 for item in &entry.items {
                     if let Item::SubscribedEvents { messages, .. } = item {
-                        for sent in messages {
-                            self.add(entry, &mut number, &sent.from, &sent.effect);
-                        }
+                        // The property `event_queues` checks these.
+                        number += messages.len() as u32;
                     }
                     let Item::Outcome(outcome) = item else { continue };
                     if let RequestId::Message(id) = outcome.request_id
                         && !id.stream.is_response
+                        && &*outcome.cause.command != RECEIVE
                     {
                         let receiver = &outcome.address;
                         let sender = self.senders.get(&(id.stream.partition.get(), id.effect));

@@ -5,6 +5,7 @@
 
 mod acknowledged_outcomes;
 mod committed_entries;
+mod event_queues;
 mod feeds;
 mod linearizable;
 mod log_matching;
@@ -153,6 +154,7 @@ impl Default for Properties {
                 Box::new(feeds::Feeds::default()),
                 Box::new(messages::Messages::default()),
                 Box::new(subscriptions::Subscriptions::default()),
+                Box::new(event_queues::EventQueues::default()),
                 Box::new(timers::Timers::default()),
                 Box::new(store_contents::StoreContents::default()),
                 Box::new(no_unexplained_failure::NoUnexplainedFailure),

@@ -7,8 +7,8 @@ use std::{
 };
 
 use stead_model::{
-    Address, EffectId, EntityType, Event, FeedPosition, Item, Lifecycle, OutcomeItem, RequestId,
-    SequenceNumber, SnapshotItem, SubscriptionId, TimestampMs,
+    Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, Item, Lifecycle, OutcomeItem,
+    RequestId, SequenceNumber, SnapshotItem, SubscriptionId, TimestampMs,
 };
 
 use crate::{
@@ -204,6 +204,10 @@ impl StoreReader for MemoryStore {
         let count = timers.iter().take(count_max).take_while(|timer| timer.id.due <= now).count();
         let (due, later) = timers.split_at(count);
         Ok((due.to_vec(), later.first().map(|timer| timer.id.due)))
+    }
+
+    fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault> {
+        Ok(Vec::new())
     }
 
     fn subscription_position(&self, _: &SubscriptionId) -> Result<FeedPosition, StoreFault> {
