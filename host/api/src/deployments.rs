@@ -1,7 +1,10 @@
 //! Deployed types, their versions and components.
 
 use serde::{Deserialize, Serialize};
-use stead_model::{ComponentHash, Description, EntityType, Manifest, TimestampMs, TypeVersion};
+use stead_model::{
+    ComponentHash, Description, EntityType, EventConsumer, Manifest, SubscriptionControls,
+    SubscriptionId, TimestampMs, TypeVersion,
+};
 
 /// The current deployment of a type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +22,23 @@ pub struct DeployedType {
     pub deployed_at: TimestampMs,
     /// The component's description of itself.
     pub description: Description,
+    /// What operators have decided about the type's subscriptions.
+    #[serde(default, skip_serializing_if = "SubscriptionControls::is_empty")]
+    pub subscription_controls: SubscriptionControls,
+}
+
+impl DeployedType {
+    /// The type's subscriptions of all kinds.
+    #[must_use]
+    pub fn event_consumers(&self) -> Vec<EventConsumer> {
+        self.manifest.event_consumers(&self.subscription_controls)
+    }
+
+    /// Whether an operator has paused a subscription of this type.
+    #[must_use]
+    pub fn is_paused(&self, id: &SubscriptionId) -> bool {
+        self.subscription_controls.get(id).is_some_and(|control| control.is_paused)
+    }
 }
 
 /// A version of a type.
@@ -83,6 +103,9 @@ pub enum DeployError {
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
+    /// The type's manifest has no such subscription.
+    #[error("there is no subscription {0}; `stead subscriptions` lists all")]
+    UnknownSubscription(SubscriptionId),
 }
 
 impl DeployError {

@@ -26,7 +26,7 @@ use std::{
 use futures::future::BoxFuture;
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, Manifest, NodeId, Query,
-    RequestId, SequenceNumber, TraceId, TypeVersion, ViewName,
+    RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TraceId, TypeVersion, ViewName,
 };
 
 pub use calls::{CallError, CommandReply, DeferredCommand, PossibleRecord};
@@ -156,11 +156,26 @@ pub trait Service: Send + Sync + 'static {
         name: String,
     ) -> BoxFuture<'_, Result<bool, CallError>>;
 
-    /// Returns at most `count_max` dead letters of all partitions.
-    fn dead_letters(&self, count_max: usize) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>>;
+    /// Returns at most `count_max` dead letters of all partitions. `of` selects those of one subscription.
+    fn dead_letters(
+        &self,
+        of: Option<SubscriptionId>,
+        count_max: usize,
+    ) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>>;
 
     /// Returns how far the subscriptions of deployed types have read the events of each partition.
     fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>>;
+
+    /// Pauses, resumes, resets or skips a subscription of a type.
+    fn change_subscription(
+        &self,
+        entity_type: EntityType,
+        name: String,
+        change: SubscriptionChange,
+    ) -> BoxFuture<'_, Result<(), DeployError>> {
+        let (id, _) = (SubscriptionId::new(&entity_type, &name), change);
+        Box::pin(async { Err(DeployError::UnknownSubscription(id)) })
+    }
 
     /// Drops a dead letter that an entity sent, or sends it again. Returns whether it exists.
     fn resolve_dead_letter(

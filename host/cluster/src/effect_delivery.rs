@@ -88,7 +88,7 @@ impl EffectDelivery {
         if let Some(id) = webhook {
             // The type may have been deployed again since the event was read.
             match deployed.manifest.webhook(id) {
-                Some(webhook) if webhook.paused => {
+                Some(_) if deployed.is_paused(id) => {
                     return Err(SendError::Other("the webhook is paused".into()));
                 }
                 Some(webhook) => webhook.update_request(&mut request),

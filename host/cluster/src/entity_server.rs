@@ -9,7 +9,7 @@ use stead_api::{
 use stead_consensus::Consensus;
 use stead_model::{
     Address, Command, EffectId, EntityId, EntityType, PartitionCount, PartitionId, Query,
-    RequestId, TraceId,
+    RequestId, SubscriptionId, TraceId,
 };
 use stead_node::{ActorGuests, Partitions};
 use tokio::{sync::oneshot, time::Instant};
@@ -96,10 +96,11 @@ impl<G: ActorGuests> EntityServer<G> {
     pub async fn dead_letters(
         &self,
         partitions: Vec<PartitionId>,
+        of: Option<SubscriptionId>,
         count_max: usize,
     ) -> Result<Vec<DeadLetter>, CallError> {
         self.confirm_leaderships(&partitions).await?;
-        self.partitions.dead_letters(partitions, count_max).await
+        self.partitions.dead_letters(partitions, of, count_max).await
     }
 
     /// How far the subscriptions and webhooks of `types` have read the events of some partitions.
@@ -109,7 +110,7 @@ impl<G: ActorGuests> EntityServer<G> {
         types: &[Arc<DeployedType>],
     ) -> Result<Vec<SubscriptionStatus>, CallError> {
         let subscriptions: Vec<_> =
-            types.iter().flat_map(|deployed| deployed.manifest.event_consumers()).collect();
+            types.iter().flat_map(|deployed| deployed.event_consumers()).collect();
         if subscriptions.is_empty() {
             return Ok(Vec::new());
         }

@@ -15,7 +15,8 @@ use stead_api::{
 };
 use stead_consensus::Consensus;
 use stead_model::{
-    Address, Command, EntityId, EntityType, NodeId, PartitionCount, PartitionId, Query, TraceId,
+    Address, Command, EntityId, EntityType, NodeId, PartitionCount, PartitionId, Query,
+    SubscriptionId, TraceId,
 };
 use tokio::{sync::watch, time::Instant};
 
@@ -209,11 +210,20 @@ impl Router {
         Ok(entities)
     }
 
-    /// Lists the oldest dead letters of all partitions.
+    /// Lists the oldest dead letters of all partitions. `of` selects those of one subscription.
+    ///
     /// # Errors
     /// If a partition has no leader, or a leader doesn't respond.
-    pub async fn dead_letters(&self, count_max: usize) -> Result<Vec<DeadLetter>, CallError> {
-        let request = |partitions| Request::DeadLetters { partitions, count_max: count_max as u64 };
+    pub async fn dead_letters(
+        &self,
+        of: Option<SubscriptionId>,
+        count_max: usize,
+    ) -> Result<Vec<DeadLetter>, CallError> {
+        let request = |partitions| Request::DeadLetters {
+            partitions,
+            of: of.clone(),
+            count_max: count_max as u64,
+        };
         let mut letters = self.list(request, expect_response!(DeadLetters)).await?;
         letters.sort_unstable_by_key(|letter| letter.since);
         letters.truncate(count_max);

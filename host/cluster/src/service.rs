@@ -18,7 +18,7 @@ use stead_api::{
 };
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, Manifest, NodeId, Query,
-    RequestId, SequenceNumber, TraceId, TypeVersion, ViewName,
+    RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TraceId, TypeVersion, ViewName,
 };
 use stead_node::{TypeChange, run_blocking};
 
@@ -224,12 +224,25 @@ impl Service for Cluster {
         })
     }
 
-    fn dead_letters(&self, count_max: usize) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
-        Box::pin(self.0.core.router.dead_letters(count_max))
+    fn dead_letters(
+        &self,
+        of: Option<SubscriptionId>,
+        count_max: usize,
+    ) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
+        Box::pin(self.0.core.router.dead_letters(of, count_max))
     }
 
     fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
         Box::pin(self.0.core.router.subscriptions())
+    }
+
+    fn change_subscription(
+        &self,
+        entity_type: EntityType,
+        name: String,
+        change: SubscriptionChange,
+    ) -> BoxFuture<'_, Result<(), DeployError>> {
+        Box::pin(self.change_type(TypeChange::Subscription { entity_type, name, change }))
     }
 
     fn resolve_dead_letter(

@@ -27,7 +27,7 @@ use stead_api::{
 use stead_ingress::{IngressOptions, listen, serve_ingress};
 use stead_model::{
     Address, Command, ComponentHash, Description, EffectId, EntityId, EntityType, Manifest,
-    Operation, Query, RequestId, SequenceNumber, TimestampMs, TraceId, TypeVersion,
+    Operation, Query, RequestId, SequenceNumber, SubscriptionId, TimestampMs, TraceId, TypeVersion,
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -190,6 +190,7 @@ fn cart() -> DeployedType {
         manifest: Manifest::new(EntityType::new("cart").expect("a type")),
         version: TypeVersion(1),
         component: ComponentHash([0; 32]),
+        subscription_controls: Default::default(),
         component_bytes: 0,
         deployed_at: TimestampMs(0),
         description: Description {
@@ -308,7 +309,11 @@ impl Service for EchoService {
         Box::pin(async move { unimplemented!("only commands are measured") })
     }
 
-    fn dead_letters(&self, _: usize) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
+    fn dead_letters(
+        &self,
+        _: Option<SubscriptionId>,
+        _: usize,
+    ) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
         Box::pin(async move { unimplemented!("only commands are measured") })
     }
 

@@ -24,6 +24,7 @@ mod json;
 mod limits;
 mod percent;
 mod problem;
+mod query_pairs;
 mod read_your_writes;
 mod request_body;
 mod server;

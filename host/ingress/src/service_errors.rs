@@ -131,6 +131,9 @@ pub fn deploy_problem(error: DeployError, known_types: &[String]) -> Problem {
         DeployError::UnknownVersion(..) => {
             Problem::new(StatusCode::NOT_FOUND, "unknown-version", text)
         }
+        DeployError::UnknownSubscription(_) => {
+            Problem::new(StatusCode::NOT_FOUND, "unknown-subscription", text)
+        }
         DeployError::RouteTaken { owner, .. } => {
             Problem::new(StatusCode::CONFLICT, "route-taken", text).with("owner", &owner)
         }

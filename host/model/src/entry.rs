@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::{
-    Address, Effect, EffectId, EntryId, Event, EventMessage, FeedPosition, Lifecycle, LogIndex,
-    MessageStream, PartitionId, RequestDigest, RequestId, Sender, SequenceNumber, SubscriptionId,
-    Term, TimestampMs, TraceContext, TypeVersion,
+    Address, Effect, EffectId, EntryId, Event, EventMessage, Lifecycle, LogIndex, MessageStream,
+    PartitionId, RequestDigest, RequestId, Sender, SequenceNumber, SubscriptionCursor,
+    SubscriptionId, Term, TimestampMs, TraceContext, TypeVersion,
 };
 
 /// An entry of a partition's log: the batch of one engine turn, with outcomes of many entities.
@@ -84,7 +84,7 @@ pub enum Item {
         /// The subscription.
         subscription: SubscriptionId,
         /// Where it continues reading.
-        position: FeedPosition,
+        cursor: SubscriptionCursor,
         /// The messages for the events before.
         messages: Vec<EventMessage>,
     },

@@ -12,6 +12,7 @@ mod cron;
 mod description;
 mod effect;
 mod entry;
+mod event_consumer;
 mod event_queue;
 mod feed;
 mod http_request;
@@ -28,6 +29,7 @@ mod random;
 mod request;
 mod request_id;
 mod subscription;
+mod subscription_control;
 mod timer;
 mod timestamp;
 mod trace;
@@ -40,6 +42,7 @@ pub use cron::CronExpression;
 pub use description::{Description, DescriptionError, EventKind, Operation};
 pub use effect::{Effect, EffectError, EffectId, EffectIdError, MessageId, MessageStream};
 pub use entry::{Cause, Entry, Item, OutcomeItem, SnapshotItem};
+pub use event_consumer::{Destination, EventConsumer};
 pub use event_queue::EventQueueId;
 pub use feed::{FeedPosition, FeedPositionError};
 pub use http_request::HttpRequest;
@@ -60,10 +63,11 @@ pub use random::Random;
 pub use request::{Command, EntityRequest, Query, Sender};
 pub use request_id::{RequestDigest, RequestId, RequestIdError};
 pub use subscription::{
-    EventConsumer, EventMessage, SUBSCRIPTIONS_MAX, Subscription, SubscriptionId,
+    EventMessage, SUBSCRIPTIONS_MAX, Subscription, SubscriptionCursor, SubscriptionId,
 };
+pub use subscription_control::{SubscriptionChange, SubscriptionControl, SubscriptionControls};
 pub use timer::{Timer, TimerDue, TimerId, TimerSchedule};
-pub use timestamp::format_timestamp;
+pub use timestamp::{TimestampError, format_timestamp, parse_timestamp};
 pub use trace::{InvalidTraceId, SpanId, TraceContext, TraceId};
 pub use view_name::{ViewName, ViewNameError};
 pub use webhook::Webhook;

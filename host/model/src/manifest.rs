@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Description, EntityType, EventConsumer, SUBSCRIPTIONS_MAX, Subscription, SubscriptionId,
-    Webhook,
+    Description, Destination, EntityType, EventConsumer, SUBSCRIPTIONS_MAX, Subscription,
+    SubscriptionControls, SubscriptionId, Webhook,
 };
 
 /// The most routes of a type.
@@ -197,18 +197,23 @@ impl Manifest {
         found.map(|(_, webhook)| webhook)
     }
 
-    /// The subscriptions and webhooks.
-    pub fn event_consumers(&self) -> impl Iterator<Item = (SubscriptionId, EventConsumer)> {
-        let subscriptions = self
-            .subscriptions
-            .iter()
-            .map(|(name, subscription)| (name, EventConsumer::Entities(subscription.clone())));
-        let webhooks = self.webhooks.iter().map(|(name, webhook)| {
-            (name, EventConsumer::Webhook(self.entity_type.clone(), webhook.clone()))
+    /// The subscriptions of all kinds.
+    #[must_use]
+    pub fn event_consumers(&self, controls: &SubscriptionControls) -> Vec<EventConsumer> {
+        let own = &self.entity_type;
+        let consumer = |name: &str, source: &EntityType, destination| {
+            let id = SubscriptionId::new(own, name);
+            let control = controls.get(&id).copied().unwrap_or_default();
+            EventConsumer { id, source: source.clone(), destination, control }
+        };
+        let subscriptions = self.subscriptions.iter().map(|(name, subscription)| {
+            consumer(name, &subscription.source, Destination::Entities(subscription.clone()))
         });
-        subscriptions
-            .chain(webhooks)
-            .map(|(name, consumer)| (SubscriptionId::new(&self.entity_type, name), consumer))
+        let webhooks = self
+            .webhooks
+            .iter()
+            .map(|(name, webhook)| consumer(name, own, Destination::Webhook(webhook.clone())));
+        subscriptions.chain(webhooks).collect()
     }
 
     /// Checks the routes, internal commands, hosts, subscriptions and webhooks. All but the hosts

@@ -1,4 +1,4 @@
-//! Subscriptions: entities get the events of other types as commands, and webhooks get those of their own type.
+//! Subscriptions: entities get the events of other types as commands.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::{
-    Address, Description, Effect, EntityId, EntityType, Message, RecordedEvent, TimestampMs,
-    TraceContext, Webhook, timestamp,
+    Address, Description, Effect, EntityId, EntityType, FeedPosition, Message, RecordedEvent,
+    TimestampMs, TraceContext, timestamp,
 };
 
 /// The most subscriptions and webhooks of a type.
@@ -28,26 +28,24 @@ pub struct Subscription {
     /// entity that recorded the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// Whether no further events are sent at present. They are sent later.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub paused: bool,
+
     /// Events that were recorded earlier are skipped.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "timestamp::optional")]
     pub since: Option<TimestampMs>,
 }
 
-/// Gets the events of a type.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum EventConsumer {
-    /// Entities of another type.
-    Entities(Subscription),
-    /// An HTTP service gets the events of this type.
-    Webhook(EntityType, Webhook),
-}
-
 /// Identifies a subscription or a webhook in a cluster. Its text is `type/name`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SubscriptionId(Box<str>);
+
+/// Where a subscription continues reading the feed of a partition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SubscriptionCursor {
+    /// The number of resets before the subscription reached the position.
+    pub epoch: u32,
+    /// The position in the feed.
+    pub position: FeedPosition,
+}
 
 /// A message that an event causes through a subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,7 +88,7 @@ impl Subscription {
     }
 
     /// The message for an event. `None` if the event's key is missing or is no valid id.
-    fn message(&self, id: &SubscriptionId, recorded: &RecordedEvent) -> Option<Effect> {
+    pub(crate) fn message(&self, id: &SubscriptionId, recorded: &RecordedEvent) -> Option<Effect> {
         let RecordedEvent { from, event, .. } = recorded;
         let command = self.events.get(&event.name)?;
         let receiver = match &self.key {
@@ -106,60 +104,6 @@ impl Subscription {
         };
         let body = serde_json::to_vec(&body).expect("the keys are texts");
         Some(Effect { kind: Message::KIND.to_owned(), body })
-    }
-}
-
-impl EventConsumer {
-    /// The type whose events are sent.
-    #[must_use]
-    pub fn source(&self) -> &EntityType {
-        match self {
-            Self::Entities(subscription) => &subscription.source,
-            Self::Webhook(source, _) => source,
-        }
-    }
-
-    /// Who gets the events: a type, or a URL.
-    #[must_use]
-    pub fn receiver<'a>(&'a self, id: &'a SubscriptionId) -> &'a str {
-        match self {
-            Self::Entities(_) => id.subscriber(),
-            Self::Webhook(_, webhook) => &webhook.url,
-        }
-    }
-
-    /// Whether events with this name are sent.
-    #[must_use]
-    pub fn includes(&self, event: &str) -> bool {
-        match self {
-            Self::Entities(subscription) => subscription.events.contains_key(event),
-            Self::Webhook(_, webhook) => webhook.events.contains(event),
-        }
-    }
-
-    /// Whether no further events are sent at present.
-    #[must_use]
-    pub fn is_paused(&self) -> bool {
-        match self {
-            Self::Entities(subscription) => subscription.paused,
-            Self::Webhook(_, webhook) => webhook.paused,
-        }
-    }
-
-    /// What an event causes: a message or an HTTP request. `None` if the event is skipped.
-    #[must_use]
-    pub fn effect(&self, id: &SubscriptionId, event: &RecordedEvent) -> Option<Effect> {
-        let since = match self {
-            Self::Entities(subscription) => subscription.since,
-            Self::Webhook(_, webhook) => webhook.since,
-        };
-        if !self.includes(&event.event.name) || since.is_some_and(|since| event.at < since) {
-            return None;
-        }
-        match self {
-            Self::Entities(subscription) => subscription.message(id, event),
-            Self::Webhook(_, webhook) => Some(webhook.request(event)),
-        }
     }
 }
 
@@ -218,14 +162,14 @@ impl fmt::Display for SubscriptionId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Event, SequenceNumber};
+    use crate::{Destination, Event, EventConsumer, SequenceNumber};
 
     fn subscription(key: Option<&str>) -> Subscription {
         Subscription {
             source: EntityType::new("order").expect("a type"),
             events: [("placed".to_owned(), "add-order".to_owned())].into(),
             key: key.map(str::to_owned),
-            paused: false,
+
             since: None,
         }
     }
@@ -237,7 +181,13 @@ mod tests {
             at: TimestampMs(1_000),
             event: Event { name: event.into(), body: body.into() },
         };
-        EventConsumer::Entities(subscription).effect(&"customer/orders".into(), &event)
+        let consumer = EventConsumer {
+            id: "customer/orders".into(),
+            source: subscription.source.clone(),
+            destination: Destination::Entities(subscription),
+            control: Default::default(),
+        };
+        consumer.effect(&event)
     }
 
     fn message(key: Option<&str>, event: &str, body: &str) -> Option<Message> {

@@ -12,10 +12,18 @@ pub fn format_timestamp(at: TimestampMs) -> String {
     at.unwrap_or(DateTime::<Utc>::MAX_UTC).to_rfc3339_opts(SecondsFormat::Millis, true)
 }
 
-/// Parses a timestamp of any time zone. `None` if it is malformed, or before 1970.
-fn parse_timestamp(text: &str) -> Option<TimestampMs> {
-    let at = DateTime::parse_from_rfc3339(text).ok()?;
-    Some(TimestampMs(u64::try_from(at.timestamp_millis()).ok()?))
+/// The text is not a timestamp.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("expected a time such as 2026-03-01T00:00:00Z")]
+pub struct TimestampError;
+
+/// Parses a timestamp of any time zone.
+///
+/// # Errors
+/// If it is malformed, or before 1970.
+pub fn parse_timestamp(text: &str) -> Result<TimestampMs, TimestampError> {
+    let at = DateTime::parse_from_rfc3339(text).map_err(|_| TimestampError)?;
+    u64::try_from(at.timestamp_millis()).map(TimestampMs).map_err(|_| TimestampError)
 }
 
 /// An optional timestamp in a manifest.
@@ -36,10 +44,8 @@ pub(crate) mod optional {
         deserializer: D,
     ) -> Result<Option<TimestampMs>, D::Error> {
         let Some(text) = Option::<String>::deserialize(deserializer)? else { return Ok(None) };
-        let invalid = || {
-            D::Error::custom(format!("expected a time such as 2026-03-01T00:00:00Z, not {text:?}"))
-        };
-        parse_timestamp(&text).map(Some).ok_or_else(invalid)
+        let invalid = |error| D::Error::custom(format!("{error}, not {text:?}"));
+        parse_timestamp(&text).map(Some).map_err(invalid)
     }
 }
 
@@ -55,10 +61,10 @@ mod tests {
             (1_709_164_800_000, "2024-02-29T00:00:00.000Z"),
         ] {
             assert_eq!(format_timestamp(TimestampMs(ms)), text);
-            assert_eq!(parse_timestamp(text), Some(TimestampMs(ms)));
+            assert_eq!(parse_timestamp(text), Ok(TimestampMs(ms)));
         }
-        assert_eq!(parse_timestamp("1970-01-01T02:00:01+02:00"), Some(TimestampMs(1_000)));
-        assert_eq!(parse_timestamp("1969-12-31T23:59:59Z"), None);
+        assert_eq!(parse_timestamp("1970-01-01T02:00:01+02:00"), Ok(TimestampMs(1_000)));
+        assert_eq!(parse_timestamp("1969-12-31T23:59:59Z"), Err(TimestampError));
         assert!(!format_timestamp(TimestampMs(u64::MAX)).is_empty());
     }
 }

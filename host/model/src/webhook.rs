@@ -21,9 +21,7 @@ pub struct Webhook {
     /// The name of the secret that signs the requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// Whether no further events are sent at present. They are sent later.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub paused: bool,
+
     /// Events that were recorded earlier are skipped.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "timestamp::optional")]
     pub since: Option<TimestampMs>,

@@ -8,7 +8,10 @@ use std::{
 };
 
 use stead_api::{ComponentInfo, DeployError, DeployedType, VersionInfo};
-use stead_model::{ComponentHash, EntityType, Manifest, TimestampMs, TypeVersion};
+use stead_model::{
+    ComponentHash, EntityType, Manifest, SubscriptionChange, SubscriptionControls, SubscriptionId,
+    TimestampMs, TypeVersion,
+};
 use stead_partition::{Deployment, ServiceChange};
 use stead_sandbox::{LoadedComponent, Sandbox};
 
@@ -23,6 +26,8 @@ use crate::{
 
 /// The most types with metadata, undeployed ones included.
 const TYPES_MAX: usize = 1024;
+/// The most subscriptions of a type that operators have changed, removed ones included.
+const SUBSCRIPTION_CONTROLS_MAX: usize = 1024;
 /// How long an uploaded component is kept without being deployed.
 const UNUSED_COMPONENT_AGE: Duration = Duration::from_secs(60 * 60);
 
@@ -167,6 +172,30 @@ impl Deployments {
         }
     }
 
+    fn plan_subscription_change(
+        &self,
+        entity_type: &EntityType,
+        name: &str,
+        change: SubscriptionChange,
+        now: TimestampMs,
+    ) -> Result<TypeMetadata, DeployError> {
+        let (mut metadata, id) =
+            (self.metadata_of(entity_type)?, SubscriptionId::new(entity_type, name));
+        let current =
+            metadata.current().ok_or_else(|| DeployError::UnknownType(entity_type.clone()))?;
+        let consumers = current.manifest.event_consumers(&SubscriptionControls::new());
+        let Some(declared) = consumers.iter().find(|consumer| consumer.id == id) else {
+            return Err(DeployError::UnknownSubscription(id));
+        };
+        metadata.subscription_controls.entry(id).or_default().change(change, declared.since(), now);
+        if metadata.subscription_controls.len() > SUBSCRIPTION_CONTROLS_MAX {
+            return Err(DeployError::Limit(format!(
+                "{SUBSCRIPTION_CONTROLS_MAX} subscriptions of {entity_type} were changed already"
+            )));
+        }
+        Ok(metadata)
+    }
+
     fn check_routes(&self, manifest: &Manifest) -> Result<(), DeployError> {
         let metadata = self.metadata();
         let others = metadata.values().filter_map(TypeMetadata::current);
@@ -189,8 +218,14 @@ impl Deployments {
     }
 
     /// Deploys a version to the partitions, and lists it in [`TypeCatalog::types`].
-    fn deploy(&self, version: &VersionMetadata, component: LoadedComponent) {
+    fn deploy(
+        &self,
+        version: &VersionMetadata,
+        subscription_controls: SubscriptionControls,
+        component: LoadedComponent,
+    ) {
         let deployed = DeployedType {
+            subscription_controls,
             manifest: version.manifest.clone(),
             version: version.version,
             component: version.component,
@@ -205,6 +240,7 @@ impl Deployments {
             component: DeployedComponent { component, entity_type: entity_type.clone() },
             description: Arc::new(deployed.description.clone()),
             manifest: Arc::new(deployed.manifest.clone()),
+            subscription_controls: deployed.subscription_controls.clone(),
             timeout_budget: Arc::default(),
         }));
         self.publish(&entity_type, Some(Arc::new(deployed)));
@@ -238,6 +274,9 @@ impl TypeCatalog for Deployments {
                 self.plan_rollback(&entity_type, version)
             }
             TypeChange::Undeploy { entity_type } => self.plan_undeploy(&entity_type),
+            TypeChange::Subscription { entity_type, name, change } => {
+                self.plan_subscription_change(&entity_type, &name, change, now)
+            }
         }
     }
 
@@ -248,10 +287,11 @@ impl TypeCatalog for Deployments {
             return Ok(());
         }
         let current = metadata.current().cloned();
+        let controls = metadata.subscription_controls.clone();
         self.metadata().insert(entity_type.clone(), metadata);
         match current {
             Some(version) => match self.load_stored(version.component) {
-                Ok(component) => self.deploy(&version, component),
+                Ok(component) => self.deploy(&version, controls, component),
                 Err(error) => {
                     self.load_errors().insert(entity_type.clone(), error.to_string());
                     return Err(error);

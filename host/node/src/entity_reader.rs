@@ -1,27 +1,17 @@
 //! Reads stored events and snapshots, and lists entities.
 
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::ops::RangeInclusive;
 
 use stead_api::{
     DeadLetter, EntitySnapshot, EventPage, FeedEvent, FeedPage, FeedQuery, StoredEvent,
 };
 use stead_journal::{FeedFilter, FeedLimits, JournalError, StoreReader};
-use stead_model::{
-    Address, EffectId, EntityId, EntityType, Event, EventConsumer, OutgoingRequest, RecordedEvent,
-    SequenceNumber, SubscriptionId, TimestampMs,
-};
+use stead_model::{Address, EntityId, EntityType, OutgoingRequest, SequenceNumber, SubscriptionId};
 
 use crate::causes;
 
 /// The most bytes of events in one page. A page has at least one event, however large.
 pub const PAGE_BYTES_MAX: usize = 8 << 20;
-/// The most events, and the most bytes of them, that are read at once to find the first unsent one.
-const UNSENT_READ_MAX: usize = 128;
-const UNSENT_READ_BYTES_MAX: usize = 256 << 10;
-
-/// The most pending messages, and the most bytes of them, that are read at once to count them.
-const PENDING_READ_MAX: usize = 1_000;
-const PENDING_READ_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) fn events(
     store: &StoreReader,
@@ -93,10 +83,11 @@ pub(crate) fn latest_snapshot(
 /// The dead letters of a partition.
 pub(crate) fn dead_letters(
     store: &StoreReader,
+    of: Option<&SubscriptionId>,
     count_max: usize,
 ) -> Result<Vec<DeadLetter>, JournalError> {
     let blocked = store.blocked_queues()?;
-    let letters = store.dead_letters(count_max)?.into_iter().filter_map(|letter| {
+    let letters = store.dead_letters(of, count_max)?.into_iter().filter_map(|letter| {
         let message = letter.message;
         // Malformed requests are never recorded.
         let request = OutgoingRequest::parse(&message.effect).ok()??;
@@ -115,46 +106,6 @@ pub(crate) fn dead_letters(
         })
     });
     Ok(letters.collect())
-}
-
-/// How many events each subscription has read whose receivers have not accepted them yet.
-pub(crate) fn unaccepted_events(
-    store: &StoreReader,
-) -> Result<BTreeMap<SubscriptionId, u64>, JournalError> {
-    let (mut counts, mut after) = (BTreeMap::new(), EffectId::default());
-    loop {
-        let effects = store.effects(after, PENDING_READ_MAX, PENDING_READ_BYTES_MAX)?;
-        let Some(last) = effects.last() else { return Ok(counts) };
-        after = last.id;
-        for subscription in effects.into_iter().filter_map(|effect| effect.subscription) {
-            *counts.entry(subscription).or_default() += 1;
-        }
-    }
-}
-
-/// When the first event was recorded that a subscription has not sent yet.
-pub(crate) fn unsent_since(
-    store: &StoreReader,
-    id: &SubscriptionId,
-    consumer: &EventConsumer,
-) -> Result<Option<TimestampMs>, JournalError> {
-    let filter = FeedFilter { types: [consumer.source().clone()].into() };
-    let mut after = store.subscription_position(id)?;
-    let limits = FeedLimits::new(UNSENT_READ_MAX, UNSENT_READ_BYTES_MAX);
-    while let Some(page) = store.feed(after, &filter, limits)? {
-        let unsent = page.events.into_iter().find_map(|stored| {
-            let stead_journal::StoredEvent { sequence, at, name, body, .. } = stored.event;
-            let event = Event { name, body };
-            let event = RecordedEvent { from: stored.address, sequence, at, event };
-            // Some events are skipped, such as those without a valid key.
-            consumer.effect(id, &event).map(|_| at)
-        });
-        if unsent.is_some() || page.is_last {
-            return Ok(unsent);
-        }
-        after = page.position;
-    }
-    Ok(None)
 }
 
 /// The last sequence number, and that of the latest snapshot.

@@ -23,6 +23,7 @@ mod route_conflict;
 mod sandbox_guests;
 mod scheduler;
 mod status;
+mod subscription_status;
 mod type_catalog;
 mod type_metadata;
 

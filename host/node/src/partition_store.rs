@@ -5,7 +5,7 @@ use stead_journal::{
 };
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent, RequestId,
-    SequenceNumber, SubscriptionId, TimestampMs,
+    SequenceNumber, SubscriptionCursor, SubscriptionId, TimestampMs,
 };
 use stead_partition::{
     DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
@@ -105,11 +105,11 @@ impl EngineStore for PartitionStore {
         Ok(self.0.blocked_queues().map_err(fault)?.into_keys().collect())
     }
 
-    fn subscription_position(
+    fn subscription_cursor(
         &self,
         subscription: &SubscriptionId,
-    ) -> Result<FeedPosition, StoreFault> {
-        self.0.subscription_position(subscription).map_err(fault)
+    ) -> Result<SubscriptionCursor, StoreFault> {
+        self.0.subscription_cursor(subscription).map_err(fault)
     }
 
     fn feed(

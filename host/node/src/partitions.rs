@@ -32,6 +32,7 @@ use crate::{
     partition_actor::{ActorGuests, PartitionActor},
     partition_events::PartitionEvents,
     scheduler::RunQueue,
+    subscription_status,
 };
 
 /// How long a caller waits for new events before it should read again.
@@ -267,11 +268,15 @@ impl<G: ActorGuests> Partitions<G> {
     pub async fn dead_letters(
         &self,
         partitions: Vec<PartitionId>,
+        of: Option<SubscriptionId>,
         count_max: usize,
     ) -> Result<Vec<DeadLetter>, CallError> {
         let mut letters = Vec::new();
         for partition in partitions {
-            let read = move |store: &StoreReader| entity_reader::dead_letters(store, count_max);
+            let of = of.clone();
+            let read = move |store: &StoreReader| {
+                entity_reader::dead_letters(store, of.as_ref(), count_max)
+            };
             letters.extend(self.read(partition, read).await?);
         }
         letters.sort_unstable_by_key(|letter| letter.since);
@@ -286,30 +291,14 @@ impl<G: ActorGuests> Partitions<G> {
     pub async fn subscriptions(
         &self,
         partitions: Vec<PartitionId>,
-        subscriptions: Vec<(SubscriptionId, EventConsumer)>,
+        subscriptions: Vec<EventConsumer>,
     ) -> Result<Vec<SubscriptionStatus>, CallError> {
         let mut statuses = Vec::new();
         let subscriptions = Arc::new(subscriptions);
         for partition in partitions {
             let subscriptions = Arc::clone(&subscriptions);
             let read = move |store: &StoreReader| {
-                let unaccepted = entity_reader::unaccepted_events(store)?;
-                let blocked = store.blocked_queues()?;
-                let status = |(id, consumer): &(SubscriptionId, EventConsumer)| {
-                    let blocked = blocked.iter().filter(|(queue, _)| queue.subscription() == *id);
-                    Ok(SubscriptionStatus {
-                        subscription: id.to_string(),
-                        source: consumer.source().clone(),
-                        receiver: consumer.receiver(id).to_owned(),
-                        is_paused: consumer.is_paused(),
-                        partition: partition.get(),
-                        unaccepted: unaccepted.get(id).copied().unwrap_or_default(),
-                        blocked_queues: blocked.clone().count() as u64,
-                        parked: blocked.map(|(_, parked)| parked).sum(),
-                        unsent_since: entity_reader::unsent_since(store, id, consumer)?,
-                    })
-                };
-                subscriptions.iter().map(status).collect::<Result<Vec<_>, _>>()
+                subscription_status::read(store, partition, &subscriptions)
             };
             statuses.extend(self.read(partition, read).await?);
         }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use stead_api::{DeployError, DeployedType};
-use stead_model::{ComponentHash, EntityType, Manifest, TimestampMs, TypeVersion};
+use stead_model::{
+    ComponentHash, EntityType, Manifest, SubscriptionChange, TimestampMs, TypeVersion,
+};
 
 use crate::type_metadata::TypeMetadata;
 
@@ -31,6 +33,15 @@ pub enum TypeChange {
         /// The type.
         entity_type: EntityType,
     },
+    /// Pause, resume, reset or skip a subscription.
+    Subscription {
+        /// The type whose manifest declares the subscription.
+        entity_type: EntityType,
+        /// The subscription's name.
+        name: String,
+        /// The change.
+        change: SubscriptionChange,
+    },
 }
 
 impl TypeChange {
@@ -39,7 +50,9 @@ impl TypeChange {
     pub fn entity_type(&self) -> &EntityType {
         match self {
             Self::Deploy { manifest, .. } => &manifest.entity_type,
-            Self::Rollback { entity_type, .. } | Self::Undeploy { entity_type } => entity_type,
+            Self::Rollback { entity_type, .. }
+            | Self::Undeploy { entity_type }
+            | Self::Subscription { entity_type, .. } => entity_type,
         }
     }
 }

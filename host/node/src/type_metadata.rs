@@ -10,7 +10,7 @@
 //! ```
 
 use serde::{Deserialize, Serialize};
-use stead_model::{ComponentHash, Manifest, TimestampMs, TypeVersion};
+use stead_model::{ComponentHash, Manifest, SubscriptionControls, TimestampMs, TypeVersion};
 
 const FORMAT: u8 = 1;
 /// How many versions of a type are kept for a rollback.
@@ -26,6 +26,9 @@ pub struct TypeMetadata {
     pub last: TypeVersion,
     /// The latest versions, oldest first.
     pub versions: Vec<VersionMetadata>,
+    /// What operators have decided about the type's subscriptions.
+    #[serde(default, skip_serializing_if = "SubscriptionControls::is_empty")]
+    pub subscription_controls: SubscriptionControls,
 }
 
 /// The metadata of one version.
@@ -146,6 +149,7 @@ mod tests {
         TypeMetadata {
             current: Some(TypeVersion(3)),
             last: TypeVersion(4),
+            subscription_controls: Default::default(),
             versions: vec![version],
         }
     }

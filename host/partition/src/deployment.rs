@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stead_model::{Description, EntityType, Manifest, TypeVersion};
+use stead_model::{Description, EntityType, Manifest, SubscriptionControls, TypeVersion};
 
 use crate::TimeoutBudget;
 
@@ -19,6 +19,8 @@ pub struct Deployment<Component> {
     pub description: Arc<Description>,
     /// The type's settings.
     pub manifest: Arc<Manifest>,
+    /// What operators have decided about the type's subscriptions.
+    pub subscription_controls: SubscriptionControls,
     /// What the type's calls may lose by reaching their time limit, on the whole node.
     pub timeout_budget: Arc<TimeoutBudget>,
 }

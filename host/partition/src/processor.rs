@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use stead_model::{
     Address, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage, Item, LogIndex,
-    Manifest, RequestId, Term, Timer, TimestampMs,
+    RequestId, Term, Timer, TimestampMs,
 };
 
 use crate::{
@@ -437,7 +437,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         });
         let deployments: Vec<_> = self.deployments.values().cloned().collect();
         for deployment in deployments {
-            self.subscribe(&deployment.manifest);
+            self.subscribe(&deployment);
             self.input(Input::Change(ServiceChange::Deploy(deployment)), context);
         }
         if self.is_draining {
@@ -445,9 +445,11 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         }
     }
 
-    fn subscribe(&mut self, manifest: &Manifest) {
+    fn subscribe(&mut self, deployment: &Deployment<G::Component>) {
         if let Some(leadership) = &mut self.leadership {
-            leadership.subscriptions.deploy(manifest);
+            leadership
+                .subscriptions
+                .deploy(&deployment.manifest, &deployment.subscription_controls);
         }
     }
 
@@ -459,7 +461,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         match &change {
             ServiceChange::Deploy(deployment) => {
                 self.deployments.insert(deployment.entity_type.clone(), deployment.clone());
-                self.subscribe(&deployment.manifest);
+                self.subscribe(deployment);
             }
             ServiceChange::Undeploy(entity_type) => {
                 self.deployments.remove(entity_type);

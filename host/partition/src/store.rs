@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stead_model::{
     Address, Effect, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent,
-    RequestDigest, RequestId, SequenceNumber, SubscriptionId, TimerId, TimestampMs, TraceContext,
-    TypeVersion,
+    RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, TimerId,
+    TimestampMs, TraceContext, TypeVersion,
 };
 
 /// Reads what has been applied to the partition's store.
@@ -63,10 +63,10 @@ pub trait StoreReader {
     fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault>;
 
     /// Where a subscription continues reading the feed.
-    fn subscription_position(
+    fn subscription_cursor(
         &self,
         subscription: &SubscriptionId,
-    ) -> Result<FeedPosition, StoreFault>;
+    ) -> Result<SubscriptionCursor, StoreFault>;
 
     /// The events of a type after a position, in the order of the log: as many as fit in both limits, but at least
     /// one.

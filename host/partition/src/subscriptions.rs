@@ -11,7 +11,8 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use stead_model::{
-    EntityType, EventConsumer, EventMessage, FeedPosition, Item, LogIndex, Manifest, SubscriptionId,
+    EntityType, EventConsumer, EventMessage, FeedPosition, Item, LogIndex, Manifest,
+    SubscriptionControls, SubscriptionCursor, SubscriptionId,
 };
 
 use crate::{BatchNumber, FeedPage, PlantedBug, StoreFault, StoreReader, outbox::Outbox};
@@ -46,8 +47,10 @@ struct FeedReader {
     consumer: Option<EventConsumer>,
     /// Where to continue reading. `None` if only the store has it.
     position: Option<FeedPosition>,
-    /// The last position that was appended to the log.
-    recorded: FeedPosition,
+    /// The epoch of `position`.
+    epoch: u32,
+    /// The last cursor that was appended to the log.
+    recorded: SubscriptionCursor,
     /// The messages for events before `position` that no appended log entry has.
     messages: Vec<EventMessage>,
     /// The batch with its last messages, until it is committed.
@@ -64,9 +67,10 @@ impl Subscriptions {
     }
 
     /// Takes the subscriptions of a deployed type. They replace those of its previous version.
-    pub fn deploy(&mut self, manifest: &Manifest) {
+    pub fn deploy(&mut self, manifest: &Manifest, controls: &SubscriptionControls) {
         self.undeploy(&manifest.entity_type);
-        for (id, consumer) in manifest.event_consumers() {
+        for consumer in manifest.event_consumers(controls) {
+            let id = consumer.id.clone();
             let known = self.readers.iter_mut().find(|reader| reader.id == id);
             if let Some(reader) = known {
                 reader.consumer = Some(consumer);
@@ -77,7 +81,8 @@ impl Subscriptions {
                 id,
                 consumer: Some(consumer),
                 position: None,
-                recorded: FeedPosition::default(),
+                epoch: 0,
+                recorded: SubscriptionCursor::default(),
                 messages: Vec::new(),
                 in_flight: None,
                 caught_up_at: None,
@@ -106,7 +111,7 @@ impl Subscriptions {
                 let source = &outcome.address.entity_type;
                 let mut active = self.readers.iter().filter_map(FeedReader::active_consumer);
                 active.any(|consumer| {
-                    consumer.source() == source
+                    consumer.source == *source
                         && outcome.events.iter().any(|event| consumer.includes(&event.name))
                 })
             }
@@ -139,15 +144,10 @@ impl Subscriptions {
                 self.first = index;
                 break;
             }
-            let position = match reader.position {
-                Some(position) => position,
-                None => {
-                    reader.recorded = store.subscription_position(&reader.id)?;
-                    reader.recorded
-                }
-            };
+            let is_first_read = reader.position.is_none();
+            let position = reader.next_position(store)?;
             let Some(consumer) = reader.active_consumer() else { continue };
-            let source = consumer.source();
+            let source = &consumer.source;
             let page: &FeedPage = match pages.entry((position, source.clone())) {
                 Entry::Occupied(page) => page.into_mut(),
                 Entry::Vacant(page) => {
@@ -155,11 +155,11 @@ impl Subscriptions {
                 }
             };
             let caused = page.events.iter().filter_map(|event| {
-                let effect = consumer.effect(&reader.id, &event.recorded)?;
+                let effect = consumer.effect(&event.recorded)?;
                 let (from, trace) = (event.recorded.from.clone(), event.trace);
                 Some(EventMessage { from, trace, effect })
             });
-            let is_failover = reader.position.is_none() && position != FeedPosition::default();
+            let is_failover = is_first_read && position != FeedPosition::default();
             let skips =
                 is_failover && self.planted_bug == Some(PlantedBug::EventSkippedAfterFailover);
             reader.messages = caused.skip(usize::from(skips)).collect();
@@ -190,18 +190,19 @@ impl Subscriptions {
                 continue;
             };
             if self.planted_bug == Some(PlantedBug::SubscriptionPositionOutdated) {
-                position = reader.recorded;
+                position = reader.recorded.position;
             }
             let mut messages = std::mem::take(&mut reader.messages);
             if self.planted_bug == Some(PlantedBug::SubscriptionPositionEarly)
-                && reader.recorded != position
+                && reader.recorded.position != position
             {
                 reader.messages = std::mem::take(&mut messages);
             }
-            reader.recorded = position;
+            let cursor = SubscriptionCursor { epoch: reader.epoch, position };
+            reader.recorded = cursor;
             reader.in_flight = Some(batch);
             let subscription = reader.id.clone();
-            items.push(Item::SubscribedEvents { subscription, position, messages });
+            items.push(Item::SubscribedEvents { subscription, cursor, messages });
         }
         items
     }
@@ -221,7 +222,24 @@ impl Subscriptions {
 impl FeedReader {
     /// Who gets the events, unless the subscription has ended or is paused.
     fn active_consumer(&self) -> Option<&EventConsumer> {
-        self.consumer.as_ref().filter(|consumer| !consumer.is_paused())
+        // A former leader may have known a reset that this node has not loaded yet.
+        self.consumer
+            .as_ref()
+            .filter(|consumer| !consumer.control.is_paused && consumer.control.epoch >= self.epoch)
+    }
+
+    /// Where to read next: behind the last events, or at the beginning after a reset.
+    fn next_position<S: StoreReader>(&mut self, store: &S) -> Result<FeedPosition, StoreFault> {
+        if self.position.is_none() {
+            self.recorded = store.subscription_cursor(&self.id)?;
+            (self.epoch, self.position) = (self.recorded.epoch, Some(self.recorded.position));
+        }
+        if let Some(consumer) = &self.consumer
+            && consumer.control.epoch > self.epoch
+        {
+            (self.epoch, self.position) = (consumer.control.epoch, Some(FeedPosition::default()));
+        }
+        Ok(self.position.unwrap_or_default())
     }
 
     fn can_read(&self, applied: LogIndex) -> bool {
@@ -235,15 +253,18 @@ impl FeedReader {
 
     fn must_record(&self) -> bool {
         let read = self.position.unwrap_or_default().entry.index.get();
-        let unrecorded = read.saturating_sub(self.recorded.entry.index.get());
-        !self.messages.is_empty() || unrecorded >= UNRECORDED_ENTRIES_MAX
+        let unrecorded = read.saturating_sub(self.recorded.position.entry.index.get());
+        !self.messages.is_empty()
+            || unrecorded >= UNRECORDED_ENTRIES_MAX
+            || self.epoch != self.recorded.epoch
     }
 }
 
 #[cfg(test)]
 mod tests {
     use stead_model::{
-        EntryId, Event, RecordedEvent, RequestId, SequenceNumber, Term, TimestampMs, TraceContext,
+        EntryId, Event, RecordedEvent, RequestId, SequenceNumber, SubscriptionControl, Term,
+        TimestampMs, TraceContext,
     };
 
     use super::*;
@@ -255,6 +276,10 @@ mod tests {
                 {{"orders": {{"type": "order", "key": "customer", "events": {{"{events}": "add"}}}}}}}}"#
         );
         serde_json::from_str(&json).expect("a manifest")
+    }
+
+    fn controls(control: SubscriptionControl) -> SubscriptionControls {
+        [("customer/orders".into(), control)].into()
     }
 
     fn position(index: u64) -> FeedPosition {
@@ -281,9 +306,10 @@ mod tests {
     fn recorded(subscriptions: &mut Subscriptions) -> Vec<(FeedPosition, Vec<String>)> {
         let items =
             subscriptions.take_unrecorded(BatchNumber(1)).into_iter().map(|item| match item {
-                Item::SubscribedEvents { position, messages, .. } => {
-                    (position, messages.iter().map(|message| message.from.to_string()).collect())
-                }
+                Item::SubscribedEvents { cursor, messages, .. } => (
+                    cursor.position,
+                    messages.iter().map(|message| message.from.to_string()).collect(),
+                ),
                 other => panic!("{other:?}"),
             });
         let found = items.collect();
@@ -295,7 +321,7 @@ mod tests {
     fn each_event_is_recorded_once_with_its_position() {
         let (store, outbox) = (MemoryStore::default(), empty_outbox());
         let mut subscriptions = Subscriptions::default();
-        subscriptions.deploy(&manifest("placed"));
+        subscriptions.deploy(&manifest("placed"), &[].into());
         add_order(&store, 1);
         add_order(&store, 2);
         subscriptions.read(&store, LogIndex(2), &outbox).expect("readable");
@@ -304,7 +330,7 @@ mod tests {
         assert_eq!(recorded(&mut subscriptions), [(position(2), both)]);
         // The store doesn't show the position yet, and the type is deployed again.
         subscriptions.undeploy(&"customer".parse().expect("a type"));
-        subscriptions.deploy(&manifest("placed"));
+        subscriptions.deploy(&manifest("placed"), &[].into());
         add_order(&store, 3);
         subscriptions.read(&store, LogIndex(3), &outbox).expect("readable");
         assert_eq!(recorded(&mut subscriptions), [(position(3), vec!["order/3".to_owned()])]);
@@ -316,7 +342,7 @@ mod tests {
     fn position_is_recorded_now_and_then_without_matching_events() {
         let (store, outbox) = (MemoryStore::default(), empty_outbox());
         let mut subscriptions = Subscriptions::default();
-        subscriptions.deploy(&manifest("paid"));
+        subscriptions.deploy(&manifest("paid"), &[].into());
         for index in 1..=UNRECORDED_ENTRIES_MAX {
             assert!(!subscriptions.must_record());
             add_order(&store, index);
@@ -329,7 +355,7 @@ mod tests {
     fn subscription_stops_reading_at_its_limit_of_pending_messages() {
         let (store, mut outbox) = (MemoryStore::default(), empty_outbox());
         let mut subscriptions = Subscriptions::default();
-        subscriptions.deploy(&manifest("placed"));
+        subscriptions.deploy(&manifest("placed"), &[].into());
         for index in 1..=2_000 {
             add_order(&store, index);
         }
@@ -361,18 +387,31 @@ mod tests {
         let (store, outbox) = (MemoryStore::default(), empty_outbox());
         let mut subscriptions = Subscriptions::default();
         add_order(&store, 1);
-        let with_pause = |paused| {
-            let mut manifest = manifest("placed");
-            let declared = manifest.subscriptions.get_mut("orders").expect("declared");
-            declared.paused = paused;
-            manifest
-        };
-        subscriptions.deploy(&with_pause(true));
+        let with_pause =
+            |is_paused| controls(SubscriptionControl { is_paused, ..Default::default() });
+        subscriptions.deploy(&manifest("placed"), &with_pause(true));
         subscriptions.read(&store, LogIndex(1), &outbox).expect("readable");
         assert!(!subscriptions.must_record() && !subscriptions.needs_turn());
-        subscriptions.deploy(&with_pause(false));
+        subscriptions.deploy(&manifest("placed"), &with_pause(false));
         subscriptions.read(&store, LogIndex(1), &outbox).expect("readable");
         assert_eq!(recorded(&mut subscriptions), [(position(1), vec!["order/1".to_owned()])]);
+    }
+
+    #[test]
+    fn each_reset_repeats_the_events_once() {
+        let (store, outbox) = (MemoryStore::default(), empty_outbox());
+        let mut subscriptions = Subscriptions::default();
+        (1..=3).for_each(|index| add_order(&store, index));
+        let mut sent_in = |epoch, since| {
+            let control =
+                SubscriptionControl { is_paused: false, epoch, since: Some(TimestampMs(since)) };
+            subscriptions.deploy(&manifest("placed"), &controls(control));
+            subscriptions.read(&store, LogIndex(9), &outbox).expect("readable");
+            recorded(&mut subscriptions).iter().map(|(_, senders)| senders.len()).sum::<usize>()
+        };
+        assert_eq!([sent_in(0, 0), sent_in(1, 2), sent_in(1, 2)], [3, 2, 0]);
+        add_order(&store, 4);
+        assert_eq!([sent_in(0, 0), sent_in(1, 2)], [0, 1], "outdated controls read nothing");
     }
 
     /// The reader was ready for ever, and so the partition never idle.
@@ -380,7 +419,7 @@ mod tests {
     fn undeployed_subscription_needs_no_turn() {
         let (store, outbox) = (MemoryStore::default(), empty_outbox());
         let mut subscriptions = Subscriptions::default();
-        subscriptions.deploy(&manifest("placed"));
+        subscriptions.deploy(&manifest("placed"), &[].into());
         (1..=1_000).for_each(|index| add_order(&store, index));
         subscriptions.read(&store, LogIndex(1_000), &outbox).expect("readable");
         subscriptions.undeploy(&"customer".parse().expect("a type"));
@@ -395,7 +434,7 @@ mod tests {
         let mut manifest = manifest("placed");
         let declared = manifest.subscriptions.remove("orders").expect("declared");
         manifest.subscriptions = (0..10).map(|nth| (format!("s{nth}"), declared.clone())).collect();
-        subscriptions.deploy(&manifest);
+        subscriptions.deploy(&manifest, &[].into());
         add_order(&store, 1);
         let padding = " ".repeat(SUBSCRIBED_BYTES_MAX / 3);
         let body = format!(r#"{{"customer": "ann", "note": "{padding}"}}"#);

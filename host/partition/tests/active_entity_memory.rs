@@ -13,7 +13,7 @@ use bytes::Bytes;
 use stead_model::{
     Address, Command, Description, EffectId, EntityId, EntityRequest, EntityType, EntryId, Event,
     EventQueueId, FeedPosition, Manifest, Operation, Outcome, Rejection, RequestId, Sender,
-    SequenceNumber, SubscriptionId, Term, TimestampMs, TypeVersion,
+    SequenceNumber, SubscriptionCursor, SubscriptionId, Term, TimestampMs, TypeVersion,
 };
 use stead_partition::{
     Action, Deployment, DueTimer, Engine, EngineConfig, EngineContext, EntityRecord, FeedPage,
@@ -131,8 +131,8 @@ impl StoreReader for EmptyStore {
         Ok(Vec::new())
     }
 
-    fn subscription_position(&self, _: &SubscriptionId) -> Result<FeedPosition, StoreFault> {
-        Ok(FeedPosition::default())
+    fn subscription_cursor(&self, _: &SubscriptionId) -> Result<SubscriptionCursor, StoreFault> {
+        Ok(SubscriptionCursor::default())
     }
 
     fn feed(
@@ -221,6 +221,7 @@ fn engine() -> Engine<EmptyGuests, ()> {
         component: (),
         description: Arc::new(Description { commands: vec![add], ..Description::default() }),
         manifest: Arc::new(Manifest::new(entity_type)),
+        subscription_controls: Default::default(),
         timeout_budget: Arc::default(),
     };
     let input = Input::Change(ServiceChange::Deploy(deployment));

@@ -106,7 +106,7 @@ impl Command {
             Self::Timers(args) => args.client.json,
             Self::Views(args) => args.client.json,
             Self::Sql(args) => args.client.json,
-            Self::Subscriptions(args) => args.client.json,
+            Self::Subscriptions(args) => args.client().json,
             Self::DeadLetters(args) => args.client.json,
             Self::Inspect(args) => args.client.json,
             Self::Why(args) => args.client.json,

@@ -19,6 +19,7 @@ mod new_project;
 mod restart;
 mod samples;
 mod senders;
+mod subscriptions;
 mod test_service;
 mod timers;
 mod traces;

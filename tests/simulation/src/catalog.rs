@@ -61,6 +61,7 @@ impl TypeCatalog for SimulatedCatalog {
                 manifest: version.manifest.clone(),
                 version: version.version,
                 component: version.component,
+                subscription_controls: Default::default(),
                 component_bytes: version.component_bytes,
                 deployed_at: version.deployed_at,
                 description: Description::default(),
@@ -93,7 +94,9 @@ impl TypeCatalog for SimulatedCatalog {
                 metadata.current = Some(version);
                 Ok(metadata)
             }
-            TypeChange::Undeploy { .. } => Err(DeployError::UnknownType(entity_type)),
+            TypeChange::Undeploy { .. } | TypeChange::Subscription { .. } => {
+                Err(DeployError::UnknownType(entity_type))
+            }
         }
     }
 

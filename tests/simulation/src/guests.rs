@@ -55,6 +55,7 @@ pub fn deployment(version: TypeVersion) -> Deployment<()> {
             ..Description::default()
         }),
         manifest: Arc::new(manifest()),
+        subscription_controls: Default::default(),
         timeout_budget: Arc::default(),
     }
 }
@@ -65,7 +66,7 @@ pub fn manifest() -> Manifest {
         source: TYPE.parse().expect("a type's name"),
         events: [(ANNOUNCED.to_owned(), RECEIVE.to_owned())].into(),
         key: Some("to".into()),
-        paused: false,
+
         since: None,
     };
     Manifest {

@@ -114,7 +114,7 @@ impl Operator {
         let (node, trace, mut random) =
             (Arc::clone(&running.node), self.trace.clone(), self.random.fork());
         running.spawn(async move {
-            let letters = node.core.router.dead_letters(100).await.unwrap_or_default();
+            let letters = node.core.router.dead_letters(None, 100).await.unwrap_or_default();
             for letter in letters.iter().filter(|letter| letter.subscription.is_some()) {
                 let (Ok(from), Ok(id)) = (letter.from.parse(), letter.id.parse()) else { continue };
                 let is_retried = random.one_in(2);

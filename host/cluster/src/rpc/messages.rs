@@ -12,7 +12,7 @@ use stead_api::{
 use stead_consensus::GroupStatus;
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, NodeId, PartitionId, Query,
-    RequestId, SequenceNumber, Term, TraceId,
+    RequestId, SequenceNumber, SubscriptionId, Term, TraceId,
 };
 use stead_node::TypeChange;
 use stead_placement::Step;
@@ -46,7 +46,7 @@ pub enum Request {
     /// Cancel the entity's timer with this name.
     CancelTimer(Address, String),
     /// List dead letters of partitions that the receiver leads.
-    DeadLetters { partitions: Vec<PartitionId>, count_max: u64 },
+    DeadLetters { partitions: Vec<PartitionId>, of: Option<SubscriptionId>, count_max: u64 },
     /// How far subscriptions have read the events of some partitions.
     Subscriptions { partitions: Vec<PartitionId> },
     /// Drop a dead letter that the entity sent, or send it again.

@@ -149,8 +149,8 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
                 Response::TimerCancelled(self.entities.cancel_timer(address, name).await)
             }
             .boxed(),
-            Request::DeadLetters { partitions, count_max } => async move {
-                let letters = self.entities.dead_letters(partitions, to_usize(count_max));
+            Request::DeadLetters { partitions, of, count_max } => async move {
+                let letters = self.entities.dead_letters(partitions, of, to_usize(count_max));
                 Response::DeadLetters(letters.await)
             }
             .boxed(),

@@ -4,10 +4,12 @@ use axum::{
     Json,
     extract::{Path, State},
 };
+use futures::{StreamExt, TryStreamExt, stream};
 use http::StatusCode;
 use serde::Serialize;
+use serde_json::{Value, json};
 use stead_api::DeadLetter;
-use stead_model::{Address, EffectId, EffectIdError};
+use stead_model::{Address, EffectId, EffectIdError, SubscriptionId};
 
 use super::{
     AdminState,
@@ -17,6 +19,8 @@ use crate::problem::Problem;
 
 /// The most dead letters in a response.
 const COUNT_MAX: usize = 1_000;
+/// The most dead letters that are retried at the same time.
+const CONCURRENT_RETRIES: usize = 32;
 
 /// The response to a listing.
 #[derive(Serialize)]
@@ -27,9 +31,33 @@ pub struct DeadLetterList {
 
 /// `GET /dead-letters`: the oldest dead letters of all entities.
 pub async fn list(State(admin): State<AdminState>) -> AdminResult<Json<DeadLetterList>> {
-    let letters = admin.service.dead_letters(COUNT_MAX).await;
+    let letters = admin.service.dead_letters(None, COUNT_MAX).await;
     let dead_letters = letters.map_err(|error| admin.call_problem(error))?;
     Ok(Json(DeadLetterList { dead_letters }))
+}
+
+/// `POST /subscriptions/{type}/{name}/retry`: sends the dead letters of a subscription again.
+pub async fn retry_all(
+    State(admin): State<AdminState>,
+    Path((entity_type, name)): Path<(String, String)>,
+) -> AdminResult<Json<Value>> {
+    let of = SubscriptionId::from(format!("{entity_type}/{name}").as_str());
+    let letters = admin.service.dead_letters(Some(of), COUNT_MAX).await;
+    let letters = letters.map_err(|error| admin.call_problem(error))?;
+    let retries: Vec<_> = letters
+        .iter()
+        .filter_map(|letter| {
+            Some(admin.service.resolve_dead_letter(
+                letter.from.parse().ok()?,
+                letter.id.parse().ok()?,
+                true,
+            ))
+        })
+        .collect();
+    let results = stream::iter(retries).buffer_unordered(CONCURRENT_RETRIES).try_collect().await;
+    let results: Vec<bool> = results.map_err(|error| admin.call_problem(error))?;
+    let retried = results.into_iter().filter(|existed| *existed).count();
+    Ok(Json(json!({ "retried": retried, "has-more": letters.len() == COUNT_MAX })))
 }
 
 /// `POST /entities/{type}/{id}/dead-letters/{letter}/retry`: sends a message of the entity again.

@@ -151,6 +151,8 @@ fn router(admin: AdminState) -> Router {
         .route("/entities/{type}/{id}/timers", get(timers::list))
         .route("/entities/{type}/{id}/timers/{name}", delete(timers::cancel))
         .route("/subscriptions", get(subscriptions::list))
+        .route("/subscriptions/{type}/{name}/{change}", post(subscriptions::change))
+        .route("/subscriptions/{type}/{name}/retry", post(dead_letters::retry_all))
         .route("/views", get(views::list))
         .route("/views/{view}", put(views::deploy).delete(views::delete))
         .route("/views/{view}/query", post(views::query))
@@ -189,6 +191,7 @@ async fn unknown_route() -> Problem {
             "POST /entities/{type}/{id}/dead-letters/{letter}/retry",
             "DELETE /entities/{type}/{id}/timers/{name}",
             "GET /subscriptions",
+            "POST /subscriptions/{type}/{name}/{pause, resume, reset, skip or retry}",
             "GET /views",
             "PUT, DELETE /views/{view}",
             "POST /views/{view}/query",

@@ -13,7 +13,7 @@ mod deferred;
 mod headers;
 mod ingress_body;
 mod public_events;
-mod query_string;
+
 mod reply;
 mod request;
 mod target;

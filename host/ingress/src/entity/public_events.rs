@@ -19,9 +19,10 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::{Ingress, ingress_body::IngressBody, query_string, target};
+use super::{Ingress, ingress_body::IngressBody, target};
 use crate::{
     problem::Problem,
+    query_pairs,
     server_sent_events::{self, ServerSentEvent},
     service_errors,
 };
@@ -104,7 +105,7 @@ async fn start<B>(service: &dyn Service, request: &Request<B>) -> Result<Positio
     let malformed = |detail: String| Problem::bad_request("malformed-argument", detail);
     let (mut after, mut partitions) = (None, 0..=service.node_status().partitions - 1);
     let mut is_live = false;
-    for (name, value) in query_string::pairs(request.uri().query().unwrap_or_default())? {
+    for (name, value) in query_pairs::parse(request.uri().query().unwrap_or_default())? {
         match (&*name, &*value) {
             ("after", _) => after = Some(value),
             ("start", "now") => is_live = true,

@@ -10,10 +10,10 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header::CONTENT_T
 use stead_api::{LiveQuery, ViewQuery};
 use stead_model::{ViewName, ViewNameError};
 
-use super::{Ingress, ingress_body::IngressBody, query_string, target};
+use super::{Ingress, ingress_body::IngressBody, target};
 use crate::{
     problem::Problem,
-    read_your_writes,
+    query_pairs, read_your_writes,
     server_sent_events::{self, ServerSentEvent},
     service_errors,
 };
@@ -49,7 +49,7 @@ pub async fn run<B>(
         return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", detail)
             .allow("GET, HEAD"));
     }
-    let arguments = query_string::pairs(request.uri().query().unwrap_or_default())?;
+    let arguments = query_pairs::parse(request.uri().query().unwrap_or_default())?;
     let after = read_your_writes::entities(request.headers())?;
     if server_sent_events::is_accepted(request.headers()) && request.method() == Method::GET {
         if !after.is_empty() {

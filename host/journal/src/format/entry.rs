@@ -9,7 +9,7 @@ use stead_model::{
 use super::{
     Bytes, Bytes16, DecodeError,
     cause::{CauseRecord, TraceRecord},
-    ids::{AddressRecord, EntryPlaceRecord, StreamRecord},
+    ids::{AddressRecord, CursorRecord, EntryPlaceRecord, StreamRecord},
 };
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -53,7 +53,7 @@ enum ItemRecord<'a> {
     },
     SubscribedEvents {
         subscription: &'a str,
-        position: EntryPlaceRecord,
+        cursor: CursorRecord,
         #[serde(borrow)]
         messages: Vec<EventMessageRecord<'a>>,
     },
@@ -173,13 +173,11 @@ fn item_record(item: &Item) -> ItemRecord<'_> {
             }
         }
         Item::CancelledTimer(address, name) => ItemRecord::CancelledTimer(address.into(), name),
-        Item::SubscribedEvents { subscription, position, messages } => {
-            ItemRecord::SubscribedEvents {
-                subscription: subscription.as_str(),
-                position: (*position).into(),
-                messages: messages.iter().map(event_message_record).collect(),
-            }
-        }
+        Item::SubscribedEvents { subscription, cursor, messages } => ItemRecord::SubscribedEvents {
+            subscription: subscription.as_str(),
+            cursor: (*cursor).into(),
+            messages: messages.iter().map(event_message_record).collect(),
+        },
     }
 }
 
@@ -278,12 +276,10 @@ fn item_of(record: ItemRecord<'_>) -> Result<Item, DecodeError> {
         ItemRecord::CancelledTimer(address, name) => {
             Item::CancelledTimer(address.try_into()?, name.into())
         }
-        ItemRecord::SubscribedEvents { subscription, position, messages } => {
-            Item::SubscribedEvents {
-                subscription: subscription.into(),
-                position: position.into(),
-                messages: messages.into_iter().map(event_message).collect::<Result<_, _>>()?,
-            }
-        }
+        ItemRecord::SubscribedEvents { subscription, cursor, messages } => Item::SubscribedEvents {
+            subscription: subscription.into(),
+            cursor: cursor.into(),
+            messages: messages.into_iter().map(event_message).collect::<Result<_, _>>()?,
+        },
     })
 }

@@ -10,15 +10,15 @@ use serde::{Deserialize, Serialize};
 use stead_model::{
     Address, Cause, Effect, EffectId, Entry, EntryId, Event, EventMessage, FeedPosition, Item,
     Lifecycle, LogIndex, MessageId, MessageStream, OutcomeItem, PartitionCount, PartitionId,
-    RequestDigest, RequestId, Sender, SequenceNumber, SnapshotItem, SpanId, Term, TimerId,
-    TimestampMs, TraceContext, TraceId, TypeVersion,
+    RequestDigest, RequestId, Sender, SequenceNumber, SnapshotItem, SpanId, SubscriptionCursor,
+    Term, TimerId, TimestampMs, TraceContext, TraceId, TypeVersion,
 };
 
 use super::{
     Bytes, Kind,
     cause::CauseRecord,
     identity,
-    ids::{AddressRecord, EntryPlaceRecord},
+    ids::{AddressRecord, CursorRecord},
     record::{self, Record},
     seal,
     segment::{GroupHeader, SegmentHeader, encode_header},
@@ -100,7 +100,7 @@ decoded_text! {
     DeadLetterRow<'static> => DeadLetterRow<'a>,
     (u64, u64) => (u64, u64),
     BlockedQueueRow => BlockedQueueRow,
-    EntryPlaceRecord => EntryPlaceRecord,
+    CursorRecord => CursorRecord,
     MembershipRow<'static> => MembershipRow<'a>,
     BlockChecksumsRow<'static> => BlockChecksumsRow<'a>
 }
@@ -197,7 +197,10 @@ fn complete_entry() -> Entry {
             },
             Item::SubscribedEvents {
                 subscription: "order/carts".into(),
-                position: FeedPosition { entry: ENTRY, number: 300 },
+                cursor: SubscriptionCursor {
+                    epoch: 2,
+                    position: FeedPosition { entry: ENTRY, number: 300 },
+                },
                 messages: vec![EventMessage {
                     from: address("cart/é/42"),
                     trace: TraceContext { trace_id: TraceId(NODE), parent: None, is_sampled: true },
@@ -437,8 +440,11 @@ fn store_rows_match_golden_files() {
         last_requeued: Some((3, 300, 1 << 31)),
     };
     check_row("row-blocked-queue", Kind::BlockedQueue, b"order/carts\0cart/42\0", &queue);
-    let position = EntryPlaceRecord::from(FeedPosition { entry: ENTRY, number: 300 });
-    check_row("row-subscription", Kind::Subscription, b"order/carts", &position);
+    let cursor = CursorRecord::from(SubscriptionCursor {
+        epoch: 2,
+        position: FeedPosition { entry: ENTRY, number: 300 },
+    });
+    check_row("row-subscription", Kind::Subscription, b"order/carts", &cursor);
     check_row("row-caller-reply", Kind::CallerReply, b"\0\0\0\0\0\0\0\x01key", &reply());
     let purge = PurgeRow { ordinal: 1_000, from: 1, through: 127 };
     check_row("row-purge", Kind::Purge, &[4; 8], &purge);

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use stead_model::{
     Address, EffectId, EntityId, EntityType, EntryId, FeedPosition, LogIndex, MessageStream,
-    PartitionId, Term,
+    PartitionId, SubscriptionCursor, Term,
 };
 
 use super::DecodeError;
@@ -81,5 +81,21 @@ impl TryFrom<AddressRecord<'_>> for Address {
         let entity_type = EntityType::new(record.entity_type);
         let address = entity_type.and_then(|of| Ok(Self::new(of, EntityId::new(record.id)?)));
         address.map_err(|error| DecodeError::Invalid(error.to_string()))
+    }
+}
+
+/// A subscription's epoch and position.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CursorRecord(u32, EntryPlaceRecord);
+
+impl From<SubscriptionCursor> for CursorRecord {
+    fn from(cursor: SubscriptionCursor) -> Self {
+        Self(cursor.epoch, cursor.position.into())
+    }
+}
+
+impl From<CursorRecord> for SubscriptionCursor {
+    fn from(CursorRecord(epoch, position): CursorRecord) -> Self {
+        Self { epoch, position: position.into() }
     }
 }

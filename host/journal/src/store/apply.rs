@@ -174,12 +174,12 @@ impl<'t> ApplyTransaction<'t> {
                         self.remove_timer(entity.row.ordinal, name)?;
                     }
                 }
-                Item::SubscribedEvents { subscription, position, messages } => {
+                Item::SubscribedEvents { subscription, cursor, messages } => {
                     self.add_subscribed_events(
                         entry_id,
                         &mut effects,
                         subscription,
-                        *position,
+                        *cursor,
                         messages,
                     )?;
                 }

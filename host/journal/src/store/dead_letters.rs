@@ -1,7 +1,9 @@
 //! Dead letters: messages whose receivers kept failing. They wait for an operator.
 
 use redb::{ReadTransaction, ReadableTable};
-use stead_model::{Address, Effect, EffectId, OutgoingRequest, Rejection, TimestampMs};
+use stead_model::{
+    Address, Effect, EffectId, OutgoingRequest, Rejection, SubscriptionId, TimestampMs,
+};
 
 use super::{
     StoreError,
@@ -86,17 +88,20 @@ fn dropped_response(sender: &Address, effect: &Effect) -> Option<Effect> {
     request.response_effect(sender, &request.response_body(&Err(rejection)))
 }
 
-/// The dead letters of a partition, in order.
+/// The dead letters of a partition, in order. `of` selects those of one subscription.
 pub(super) fn list(
     read: &ReadTransaction,
+    of: Option<&SubscriptionId>,
     count_max: usize,
 ) -> Result<Vec<StoredDeadLetter>, StoreError> {
     let table = read.open_table(tables::DEAD_LETTERS)?;
-    let letters = table.iter()?.take(count_max).map(|row| {
+    let letters = table.iter()?.map(|row| {
         let (key, value) = row?;
         decode(tables::effect_id(key.value()), value.value())
     });
-    letters.collect()
+    let is_selected =
+        |letter: &StoredDeadLetter| of.is_none() || letter.message.subscription.as_ref() == of;
+    letters.filter(|letter| letter.as_ref().map_or(true, is_selected)).take(count_max).collect()
 }
 
 /// Whether an entity has sent this dead letter.

@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use redb::{ReadableDatabase, ReadableTableMetadata};
 use stead_model::{
     Address, EffectId, EntityId, EntityType, Event, EventQueueId, FeedPosition, MessageId,
-    RequestDigest, RequestId, SequenceNumber, SubscriptionId, TimestampMs, TraceId, TypeVersion,
+    RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, TimestampMs,
+    TraceId, TypeVersion,
 };
 
 use super::{
@@ -352,11 +353,11 @@ impl StoreReader {
     ///
     /// # Errors
     /// As [`Self::entity`].
-    pub fn subscription_position(
+    pub fn subscription_cursor(
         &self,
         subscription: &SubscriptionId,
-    ) -> Result<FeedPosition, JournalError> {
-        self.read(|read| subscriptions::position(read, subscription))
+    ) -> Result<SubscriptionCursor, JournalError> {
+        self.read(|read| subscriptions::cursor(read, subscription))
     }
 
     /// The outcomes that belong to one of the traces, in the order of the log.
@@ -389,8 +390,12 @@ impl StoreReader {
     ///
     /// # Errors
     /// As [`Self::entity`].
-    pub fn dead_letters(&self, count_max: usize) -> Result<Vec<StoredDeadLetter>, JournalError> {
-        self.read(|read| dead_letters::list(read, count_max))
+    pub fn dead_letters(
+        &self,
+        of: Option<&SubscriptionId>,
+        count_max: usize,
+    ) -> Result<Vec<StoredDeadLetter>, JournalError> {
+        self.read(|read| dead_letters::list(read, of, count_max))
     }
 
     /// Whether an entity has sent this dead letter.

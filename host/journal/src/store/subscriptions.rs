@@ -1,24 +1,24 @@
-//! The positions of subscriptions in the partition's feed.
+//! The cursors of subscriptions in the partition's feed.
 
 use redb::ReadTransaction;
-use stead_model::{EffectId, EntryId, EventMessage, FeedPosition, SubscriptionId};
+use stead_model::{EffectId, EntryId, EventMessage, SubscriptionCursor, SubscriptionId};
 
 use super::{StoreError, apply::ApplyTransaction, effects::StoredEffect, tables};
-use crate::format::{Kind, ids::EntryPlaceRecord, seal, unseal};
+use crate::format::{Kind, ids::CursorRecord, seal, unseal};
 
 impl ApplyTransaction<'_> {
-    /// Stores a subscription's position, and its messages as effects. `number` is the number of the entry's next
+    /// Stores a subscription's cursor, and its messages as effects. `number` is the number of the entry's next
     /// effect.
     pub(super) fn add_subscribed_events(
         &mut self,
         entry: EntryId,
         number: &mut u32,
         subscription: &SubscriptionId,
-        position: FeedPosition,
+        cursor: SubscriptionCursor,
         messages: &[EventMessage],
     ) -> Result<(), StoreError> {
         let key = subscription.as_str();
-        let sealed = seal(Kind::Subscription, key.as_bytes(), &EntryPlaceRecord::from(position));
+        let sealed = seal(Kind::Subscription, key.as_bytes(), &CursorRecord::from(cursor));
         self.subscriptions.insert(key, sealed.as_slice())?;
         for EventMessage { from, trace, effect } in messages.iter().cloned() {
             let id = EffectId { entry, number: *number };
@@ -34,18 +34,18 @@ impl ApplyTransaction<'_> {
 }
 
 /// Where a subscription continues reading: at the beginning, if it has not read anything.
-pub(super) fn position(
+pub(super) fn cursor(
     read: &ReadTransaction,
     subscription: &SubscriptionId,
-) -> Result<FeedPosition, StoreError> {
+) -> Result<SubscriptionCursor, StoreError> {
     let key = subscription.as_str();
     let table = read.open_table(tables::SUBSCRIPTIONS)?;
-    let Some(sealed) = table.get(key)? else { return Ok(FeedPosition::default()) };
+    let Some(sealed) = table.get(key)? else { return Ok(SubscriptionCursor::default()) };
     decode(key, sealed.value())
 }
 
-fn decode(key: &str, sealed: &[u8]) -> Result<FeedPosition, StoreError> {
-    let record: EntryPlaceRecord =
+fn decode(key: &str, sealed: &[u8]) -> Result<SubscriptionCursor, StoreError> {
+    let record: CursorRecord =
         unseal(Kind::Subscription, key.as_bytes(), sealed).map_err(|error| StoreError::Decode {
             table: "subscriptions",
             key: key.to_owned(),

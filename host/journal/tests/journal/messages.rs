@@ -157,7 +157,8 @@ fn dead_letter_is_sent_again_under_a_new_id_or_dropped() {
     harness.apply(vec![letter(0, None), letter(1, Some(response))]);
     assert_eq!(harness.effects(EffectId::default(), 9), [(effect(1, 2), vec![2])]);
     let letters = |harness: &Harness| {
-        let letters = harness.journal.reader(PARTITION).dead_letters(9).expect("it is readable");
+        let letters =
+            harness.journal.reader(PARTITION).dead_letters(None, 9).expect("it is readable");
         letters.into_iter().map(|letter| (letter.message.id, letter.reason)).collect::<Vec<_>>()
     };
     let all = [0, 1].map(|number| (effect(1, number), "it traps".to_owned()));

@@ -20,7 +20,7 @@ fn events(to: &str, numbers: Range<u64>) -> Item {
     let messages = numbers.map(message).collect();
     Item::SubscribedEvents {
         subscription: "copy/things".into(),
-        position: Default::default(),
+        cursor: Default::default(),
         messages,
     }
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use stead_model::{EntityType, Manifest, Operation};
 
-use super::views;
+use super::{subscriptions::retention, views};
 use crate::{
     client::Client,
     client_flags::{ClientFlags, Session},
@@ -58,7 +58,15 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     if session.screen.json {
         return session.screen.json(&deployment.to_json()?);
     }
-    print_deployment(&deployment, &session)
+    print_deployment(&deployment, &session)?;
+    if !manifest.subscriptions.is_empty() || manifest.retention.events_behind_snapshot.is_some() {
+        let name = &manifest.entity_type;
+        retention::warn(&session, |consumer| {
+            consumer.source == *name || consumer.id.subscriber() == name.as_str()
+        })
+        .await;
+    }
+    Ok(())
 }
 
 impl Args {

@@ -52,7 +52,7 @@ fn requests() -> Vec<Request> {
         Request::EntityStatus(address()),
         Request::Timers(address()),
         Request::CancelTimer(address(), "t".into()),
-        Request::DeadLetters { partitions: vec![partition], count_max: 7 },
+        Request::DeadLetters { partitions: vec![partition], of: Some("a/s".into()), count_max: 7 },
         Request::Subscriptions { partitions: vec![partition] },
         Request::ResolveDeadLetter { from: address(), id: EffectId::default(), is_retried: true },
         Request::Entities {

@@ -18,7 +18,7 @@ use stead_api::{
 use stead_model::{
     Address, Command, ComponentHash, Description, EffectId, EntityId, EntityType, EntryId,
     EventKind, FeedPosition, LogIndex, Manifest, Operation, Query, Rejection, RequestId,
-    SequenceNumber, Term, TimestampMs, TraceId, TypeVersion, ViewName,
+    SequenceNumber, SubscriptionId, Term, TimestampMs, TraceId, TypeVersion, ViewName,
 };
 use tokio::sync::watch;
 
@@ -184,6 +184,7 @@ pub fn deployed(manifest: serde_json::Value, description: Description) -> Arc<De
         manifest: serde_json::from_value(manifest).expect("a manifest"),
         version: TypeVersion(1),
         component: ComponentHash([7; 32]),
+        subscription_controls: Default::default(),
         component_bytes: 10,
         deployed_at: TimestampMs(1),
         description,
@@ -483,7 +484,11 @@ impl Service for FakeService {
         )
     }
 
-    fn dead_letters(&self, _: usize) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
+    fn dead_letters(
+        &self,
+        _: Option<SubscriptionId>,
+        _: usize,
+    ) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
         Box::pin(async move { Ok(Vec::new()) })
     }
 

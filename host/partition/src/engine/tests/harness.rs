@@ -86,6 +86,7 @@ pub fn deployment(version: u32, code: Code, manifest: &str) -> Deployment<Code> 
         component: code,
         description: Arc::new(description),
         manifest: Arc::new(manifest),
+        subscription_controls: Default::default(),
         timeout_budget: Arc::default(),
     }
 }

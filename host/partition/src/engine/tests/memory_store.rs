@@ -8,7 +8,7 @@ use std::{
 
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, Item, Lifecycle, OutcomeItem,
-    RequestId, SequenceNumber, SnapshotItem, SubscriptionId, TimestampMs,
+    RequestId, SequenceNumber, SnapshotItem, SubscriptionCursor, SubscriptionId, TimestampMs,
 };
 
 use crate::{
@@ -210,8 +210,8 @@ impl StoreReader for MemoryStore {
         Ok(Vec::new())
     }
 
-    fn subscription_position(&self, _: &SubscriptionId) -> Result<FeedPosition, StoreFault> {
-        Ok(FeedPosition::default())
+    fn subscription_cursor(&self, _: &SubscriptionId) -> Result<SubscriptionCursor, StoreFault> {
+        Ok(SubscriptionCursor::default())
     }
 
     fn feed(

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use crate::{percent, problem::Problem};
 
 /// The decoded names and values, in order.
-pub fn pairs(query: &str) -> Result<Vec<(String, String)>, Problem> {
+pub fn parse(query: &str) -> Result<Vec<(String, String)>, Problem> {
     let decode = |text| {
         percent::decode_form(text).map(Cow::into_owned).map_err(|error| {
             let detail = format!("the query string {}", error.reason());
