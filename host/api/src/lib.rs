@@ -8,6 +8,7 @@
 mod calls;
 mod cluster_changes;
 mod cluster_status;
+mod consumer_groups;
 mod deployments;
 mod feed;
 mod history;
@@ -38,6 +39,7 @@ pub use cluster_status::{
     ClusterNode, ClusterPartition, ClusterStatus, NodeLiveness, QuorumLoss, ReplicaMove,
     TargetPlacement,
 };
+pub use consumer_groups::{AckId, AckIdError, Acknowledgement, LeasedEvent};
 pub use deployments::{ComponentInfo, DeployError, DeployedType, VersionInfo};
 pub use feed::{FeedEvent, FeedPage, FeedQuery};
 pub use history::{EntitySnapshot, EventPage, StoredEvent};
@@ -175,6 +177,26 @@ pub trait Service: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<(), DeployError>> {
         let (id, _) = (SubscriptionId::new(&entity_type, &name), change);
         Box::pin(async { Err(DeployError::UnknownSubscription(id)) })
+    }
+
+    /// Leases at most `count_max` events of a consumer group. Doesn't wait for events.
+    fn lease_events(
+        &self,
+        group: SubscriptionId,
+        count_max: usize,
+    ) -> BoxFuture<'_, Result<Vec<LeasedEvent>, CallError>> {
+        let _ = (group, count_max);
+        Box::pin(async { Err(CallError::unavailable("this node has no consumer groups")) })
+    }
+
+    /// Acknowledges events of a consumer group. Returns how many of them were still waiting for that.
+    fn acknowledge(
+        &self,
+        group: SubscriptionId,
+        acknowledgements: Vec<Acknowledgement>,
+    ) -> BoxFuture<'_, Result<u64, CallError>> {
+        let _ = (group, acknowledgements);
+        Box::pin(async { Err(CallError::unavailable("this node has no consumer groups")) })
     }
 
     /// Drops a dead letter that an entity sent, or sends it again. Returns whether it exists.

@@ -20,6 +20,7 @@ use stead_views::DeployedViews;
 use tokio::time::Instant;
 
 use crate::{
+    consumer_groups::{client::ConsumerGroupClient, leases::EventLeases},
     effect_delivery::EffectDelivery,
     entity_server::EntityServer,
     membership::{liveness::LivenessTable, node_blocklist::NodeBlocklist},
@@ -112,6 +113,7 @@ pub struct Core<G: ActorGuests> {
     pub recovery: Arc<QuorumRecovery>,
     /// Reports the cluster's status.
     pub status: StatusReporter,
+    pub(crate) consumer_groups: ConsumerGroupClient,
     count: PartitionCount,
     egress: Egress,
     rpc: RpcClient,
@@ -223,6 +225,7 @@ impl<G: ActorGuests> Core<G> {
             type_sync: Arc::clone(&type_sync),
             type_changes,
             view_changes,
+            leases: Arc::new(EventLeases::new(consensus.clone(), Arc::clone(&catalog))),
             health: HealthReporter::new(consensus, partitions, problems),
             counters,
             executor: Arc::clone(&executor),
@@ -239,6 +242,7 @@ impl<G: ActorGuests> Core<G> {
             })
         };
         Self {
+            consumer_groups: ConsumerGroupClient::new(Arc::clone(&leaders), count, rpc.clone()),
             router: Router::new(leaders, count, rpc.clone(), planted_bug),
             quorum_loss: quorum_loss.clone(),
             catalog,
@@ -284,6 +288,7 @@ impl<G: ActorGuests> Core<G> {
                 types: Arc::clone(&self.type_sync),
                 catalog: Arc::clone(&self.catalog),
                 egress: self.egress.clone(),
+                leases: Arc::clone(&self.server.leases),
             };
             sender.run(deliveries, partitions.clone()).boxed()
         }));

@@ -1,5 +1,5 @@
-//! Sends what the effects of this node's entities ask for: messages, responses, timers' commands and HTTP
-//! requests.
+//! Sends what the effects of this node's entities ask for: messages, responses, timers' commands, HTTP
+//! requests, and events for consumer groups.
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
@@ -8,11 +8,12 @@ use stead_api::{CallError, CommandReply};
 use stead_egress::{AttemptError, Egress};
 use stead_model::{Command, EntityType, Message, Rejection, SubscriptionId};
 use stead_node::{
-    ActorGuests, Delivery, HttpDelivery, Partitions, SendError, SendResult, TypeCatalog,
+    ActorGuests, Delivery, GroupDelivery, HttpDelivery, Partitions, SendError, SendResult,
+    TypeCatalog,
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
-use crate::{metadata::type_sync::TypeSync, router::Router};
+use crate::{consumer_groups::leases::EventLeases, metadata::type_sync::TypeSync, router::Router};
 
 /// How long the router tries to deliver a message. Then the sender's partition retries later.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,6 +28,7 @@ pub(crate) struct EffectDelivery {
     pub types: Arc<TypeSync>,
     pub catalog: Arc<dyn TypeCatalog>,
     pub egress: Egress,
+    pub leases: Arc<EventLeases>,
 }
 
 impl EffectDelivery {
@@ -51,18 +53,29 @@ impl EffectDelivery {
                 let (address, request_id) = delivery.id();
                 // The partition waits for the result, whatever happens.
                 let result = AssertUnwindSafe(sender.send(&delivery)).catch_unwind().await;
-                let result = result
-                    .unwrap_or_else(|_| Err(SendError::Other("the send task panicked".into())));
+                let result = result.unwrap_or_else(|_| {
+                    Some(Err(SendError::Other("the send task panicked".into())))
+                });
+                let Some(result) = result else { return };
                 partitions.finish_send(SendResult { address, request_id, result });
             });
         }
     }
 
-    async fn send(&self, delivery: &Delivery) -> SentResult {
+    /// `None` if another delivery of the same effect will have the result.
+    async fn send(&self, delivery: &Delivery) -> Option<SentResult> {
         match delivery {
-            Delivery::Command(command) => self.send_command(command).await,
-            Delivery::Http(delivery) => self.send_http(delivery).await,
+            Delivery::Command(command) => Some(self.send_command(command).await),
+            Delivery::Http(delivery) => Some(self.send_http(delivery).await),
+            Delivery::GroupEvent(delivery) => self.offer(delivery).await,
         }
+    }
+
+    async fn offer(&self, delivery: &GroupDelivery) -> Option<SentResult> {
+        if let Err(error) = self.check_type(&delivery.from.entity_type) {
+            return Some(Err(error));
+        }
+        Some(self.leases.offer(delivery).await?.map(|result| Message::encode_result(&result)))
     }
 
     fn check_type(&self, entity_type: &EntityType) -> Result<(), SendError> {
@@ -87,7 +100,7 @@ impl EffectDelivery {
         let mut request = request.clone();
         if let Some(id) = webhook {
             // The type may have been deployed again since the event was read.
-            match deployed.manifest.webhook(id) {
+            match deployed.manifest.webhooks.get(id.name()) {
                 Some(_) if deployed.is_paused(id) => {
                     return Err(SendError::Other("the webhook is paused".into()));
                 }

@@ -10,10 +10,12 @@
 //! - `membership`: bootstrap, admission, liveness.
 //! - `placement`: the placement controller, its steps, draining nodes.
 //! - `recovery`: partitions without a quorum.
+//! - `consumer_groups`: events that programs outside the cluster receive and acknowledge.
 //! - `operations`: status, health, fault injection.
 #![forbid(unsafe_code)]
 
 mod cluster;
+mod consumer_groups;
 mod core;
 mod effect_delivery;
 mod entity_server;

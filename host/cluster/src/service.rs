@@ -10,11 +10,11 @@ use std::{
 
 use futures::future::BoxFuture;
 use stead_api::{
-    CallError, ClusterChangeError, ClusterStatus, CommandReply, ComponentInfo, DeadLetter,
-    DeferredCommand, DeployError, DeployedType, DrainResponse, EntitySnapshot, EntityStatus,
-    EntityTimer, EventPage, FeedPage, FeedQuery, LiveQuery, LiveRows, NodeCounters, NodeStatus,
-    QuorumRecoveryReport, QuorumRecoveryRequest, Service, SubscriptionStatus, TracedCommand,
-    VersionInfo, ViewError, ViewQuery, ViewStatus,
+    Acknowledgement, CallError, ClusterChangeError, ClusterStatus, CommandReply, ComponentInfo,
+    DeadLetter, DeferredCommand, DeployError, DeployedType, DrainResponse, EntitySnapshot,
+    EntityStatus, EntityTimer, EventPage, FeedPage, FeedQuery, LeasedEvent, LiveQuery, LiveRows,
+    NodeCounters, NodeStatus, QuorumRecoveryReport, QuorumRecoveryRequest, Service,
+    SubscriptionStatus, TracedCommand, VersionInfo, ViewError, ViewQuery, ViewStatus,
 };
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, Manifest, NodeId, Query,
@@ -243,6 +243,22 @@ impl Service for Cluster {
         change: SubscriptionChange,
     ) -> BoxFuture<'_, Result<(), DeployError>> {
         Box::pin(self.change_type(TypeChange::Subscription { entity_type, name, change }))
+    }
+
+    fn lease_events(
+        &self,
+        group: SubscriptionId,
+        count_max: usize,
+    ) -> BoxFuture<'_, Result<Vec<LeasedEvent>, CallError>> {
+        Box::pin(self.0.core.consumer_groups.lease(group, count_max))
+    }
+
+    fn acknowledge(
+        &self,
+        group: SubscriptionId,
+        acknowledgements: Vec<Acknowledgement>,
+    ) -> BoxFuture<'_, Result<u64, CallError>> {
+        Box::pin(self.0.core.consumer_groups.acknowledge(group, acknowledgements))
     }
 
     fn resolve_dead_letter(

@@ -52,6 +52,12 @@ impl Problem {
             .with("column", &error.column)
     }
 
+    /// `400` for a body that is not the expected JSON.
+    pub fn unparsable_body(error: serde_json::Error) -> Self {
+        let error = JsonError::from(error);
+        Self::malformed_body(format!("the body can't be parsed: {error}"), &error)
+    }
+
     /// Replaces the code.
     #[must_use]
     pub fn with_code(mut self, code: String) -> Self {

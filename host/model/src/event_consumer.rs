@@ -1,8 +1,8 @@
 //! What all kinds of subscriptions have in common: each turns the events of one type into effects.
 
 use crate::{
-    Effect, EntityType, RecordedEvent, Subscription, SubscriptionControl, SubscriptionId,
-    TimestampMs, Webhook,
+    ConsumerGroup, Effect, EntityType, GroupEvent, RecordedEvent, Subscription,
+    SubscriptionControl, SubscriptionId, TimestampMs, Webhook,
 };
 
 /// A deployed subscription of any kind.
@@ -25,6 +25,8 @@ pub enum Destination {
     Entities(Subscription),
     /// To an HTTP service.
     Webhook(Webhook),
+    /// To programs that ask for events.
+    ConsumerGroup(ConsumerGroup),
 }
 
 impl EventConsumer {
@@ -34,6 +36,7 @@ impl EventConsumer {
         match &self.destination {
             Destination::Entities(_) => self.id.subscriber(),
             Destination::Webhook(webhook) => &webhook.url,
+            Destination::ConsumerGroup(_) => "a consumer group",
         }
     }
 
@@ -43,6 +46,7 @@ impl EventConsumer {
         match &self.destination {
             Destination::Entities(subscription) => subscription.events.contains_key(event),
             Destination::Webhook(webhook) => webhook.events.contains(event),
+            Destination::ConsumerGroup(group) => group.events.contains(event),
         }
     }
 
@@ -52,6 +56,7 @@ impl EventConsumer {
         self.control.since.or(match &self.destination {
             Destination::Entities(subscription) => subscription.since,
             Destination::Webhook(webhook) => webhook.since,
+            Destination::ConsumerGroup(group) => group.since,
         })
     }
 
@@ -64,6 +69,7 @@ impl EventConsumer {
         match &self.destination {
             Destination::Entities(subscription) => subscription.message(&self.id, event),
             Destination::Webhook(webhook) => Some(webhook.request(event)),
+            Destination::ConsumerGroup(_) => Some(GroupEvent::effect(&self.id, event)),
         }
     }
 }

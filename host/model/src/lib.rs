@@ -8,6 +8,7 @@
 
 mod address;
 mod cloud_event;
+mod consumer_group;
 mod cron;
 mod description;
 mod effect;
@@ -38,6 +39,7 @@ mod webhook;
 
 pub use address::{Address, AddressError, ENTITY_ID_BYTES_MAX, EntityId, EntityType};
 pub use cloud_event::RecordedEvent;
+pub use consumer_group::{ConsumerGroup, GroupEvent};
 pub use cron::CronExpression;
 pub use description::{Description, DescriptionError, EventKind, Operation};
 pub use effect::{Effect, EffectError, EffectId, EffectIdError, MessageId, MessageStream};

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Description, Destination, EntityType, EventConsumer, SUBSCRIPTIONS_MAX, Subscription,
-    SubscriptionControls, SubscriptionId, Webhook,
+    ConsumerGroup, Description, Destination, EntityType, EventConsumer, SUBSCRIPTIONS_MAX,
+    Subscription, SubscriptionControls, SubscriptionId, Webhook,
 };
 
 /// The most routes of a type.
@@ -41,6 +41,9 @@ pub struct Manifest {
     /// HTTP services that get events of this type, by the name of the webhook.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub webhooks: BTreeMap<String, Webhook>,
+    /// Groups of programs that ask for events of this type and acknowledge them, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub consumer_groups: BTreeMap<String, ConsumerGroup>,
     /// The events that HTTP clients can follow at `/events/…`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub public_events: BTreeSet<String>,
@@ -128,23 +131,19 @@ pub enum ManifestError {
     /// A host is not valid.
     #[error("http-hosts: expected a host such as api.example.com or *.example.com, not {0:?}")]
     HttpHost(String),
-    /// It has more than [`SUBSCRIPTIONS_MAX`] subscriptions and webhooks.
-    #[error("it has {0} subscriptions and webhooks; the limit is {SUBSCRIPTIONS_MAX}")]
+    /// It has more than [`SUBSCRIPTIONS_MAX`] subscriptions of all kinds.
+    #[error(
+        "it has {0} subscriptions, webhooks and consumer groups; the limit is {SUBSCRIPTIONS_MAX}"
+    )]
     TooManySubscriptions(usize),
     /// The component has no such event.
     #[error("public-events: the component has no event {0:?}")]
     UnknownPublicEvent(String),
-    /// A subscription is not valid.
-    #[error("subscription {name:?}: {reason}")]
+    /// A subscription, webhook or consumer group is not valid.
+    #[error("{kind} {name:?}: {reason}")]
     Subscription {
-        /// Its name.
-        name: String,
-        /// What is wrong.
-        reason: String,
-    },
-    /// A webhook is not valid.
-    #[error("webhook {name:?}: {reason}")]
-    Webhook {
+        /// Which of the three it is.
+        kind: &'static str,
         /// Its name.
         name: String,
         /// What is wrong.
@@ -173,6 +172,7 @@ impl Manifest {
             http_hosts: Vec::new(),
             subscriptions: BTreeMap::new(),
             webhooks: BTreeMap::new(),
+            consumer_groups: BTreeMap::new(),
             public_events: BTreeSet::new(),
             routes: Vec::new(),
         }
@@ -187,14 +187,6 @@ impl Manifest {
             None => host == *allowed,
         });
         is_listed || self.webhooks.values().any(|webhook| webhook.host().as_ref() == Some(&host))
-    }
-
-    /// Finds a webhook.
-    #[must_use]
-    pub fn webhook(&self, id: &SubscriptionId) -> Option<&Webhook> {
-        let mut webhooks = self.webhooks.iter();
-        let found = webhooks.find(|(name, _)| SubscriptionId::new(&self.entity_type, name) == *id);
-        found.map(|(_, webhook)| webhook)
     }
 
     /// The subscriptions of all kinds.
@@ -213,7 +205,11 @@ impl Manifest {
             .webhooks
             .iter()
             .map(|(name, webhook)| consumer(name, own, Destination::Webhook(webhook.clone())));
-        subscriptions.chain(webhooks).collect()
+        let groups = self
+            .consumer_groups
+            .iter()
+            .map(|(name, group)| consumer(name, own, Destination::ConsumerGroup(group.clone())));
+        subscriptions.chain(webhooks).chain(groups).collect()
     }
 
     /// Checks the routes, internal commands, hosts, subscriptions and webhooks. All but the hosts
@@ -233,22 +229,7 @@ impl Manifest {
         if let Some(unknown) = public.find(|name| !description.has_event(name)) {
             return Err(ManifestError::UnknownPublicEvent(unknown.clone()));
         }
-        let subscriptions = self.subscriptions.len() + self.webhooks.len();
-        if subscriptions > SUBSCRIPTIONS_MAX {
-            return Err(ManifestError::TooManySubscriptions(subscriptions));
-        }
-        for (name, webhook) in &self.webhooks {
-            let checked = match self.subscriptions.contains_key(name) {
-                true => Err("a subscription has the same name".into()),
-                false => webhook.check(name, description),
-            };
-            checked.map_err(|reason| ManifestError::Webhook { name: name.clone(), reason })?;
-        }
-        for (name, subscription) in &self.subscriptions {
-            subscription
-                .check(name, description)
-                .map_err(|reason| ManifestError::Subscription { name: name.clone(), reason })?;
-        }
+        self.check_subscriptions(description)?;
         if self.routes.len() > ROUTES_MAX {
             return Err(ManifestError::TooManyRoutes(self.routes.len()));
         }
@@ -257,6 +238,34 @@ impl Manifest {
                 .map_err(|reason| ManifestError::Route { path: route.path.clone(), reason })?;
         }
         Ok(())
+    }
+
+    fn check_subscriptions(&self, description: &Description) -> Result<(), ManifestError> {
+        let consumers = self.event_consumers(&SubscriptionControls::new());
+        if consumers.len() > SUBSCRIPTIONS_MAX {
+            return Err(ManifestError::TooManySubscriptions(consumers.len()));
+        }
+        let mut names = BTreeSet::new();
+        consumers.iter().try_for_each(|consumer| {
+            let name = consumer.id.name();
+            let (kind, mut checked) = match &consumer.destination {
+                Destination::Entities(declared) => {
+                    ("subscription", declared.check(name, description))
+                }
+                Destination::Webhook(declared) => ("webhook", declared.check(name, description)),
+                Destination::ConsumerGroup(declared) => {
+                    ("consumer group", declared.check(name, description))
+                }
+            };
+            if !names.insert(name) {
+                checked = Err("a subscription or webhook has the same name".into());
+            }
+            checked.map_err(|reason| ManifestError::Subscription {
+                kind,
+                name: name.into(),
+                reason,
+            })
+        })
     }
 }
 
@@ -277,7 +286,8 @@ fn check_route(
         return Err("the path must start with a slash and have at most 256 bytes".into());
     }
     let first = route.path.split('/').nth(1);
-    if let Some(first @ ("entities" | "events" | "requests" | "views")) = first {
+    if let Some(first @ ("consumer-groups" | "entities" | "events" | "requests" | "views")) = first
+    {
         return Err(format!("paths under /{first} are reserved for Stead's own routes"));
     }
     if route.path.split('/').filter(|segment| *segment == "{id}").count() != 1 {

@@ -1,11 +1,11 @@
-//! What effects send: messages to entities, and HTTP requests to other services.
+//! What effects send: messages to entities, HTTP requests to other services, and events for consumer groups.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::{
-    Address, Effect, EffectError, HttpRequest, Message, MessageResult, SubscriptionId,
+    Address, Effect, EffectError, GroupEvent, HttpRequest, Message, MessageResult, SubscriptionId,
     message::{response_body, response_effect},
 };
 
@@ -16,6 +16,8 @@ pub enum OutgoingRequest {
     Message(Message),
     /// A request to a service outside the cluster.
     Http(Box<HttpRequest>),
+    /// An event for a consumer group.
+    GroupEvent(GroupEvent),
 }
 
 /// Who gets an outgoing request.
@@ -27,6 +29,8 @@ pub enum Receiver {
     Host(Box<str>),
     /// A webhook, which gets the events of an entity in order.
     Webhook(SubscriptionId),
+    /// A consumer group, which also gets the events of an entity in order.
+    ConsumerGroup(SubscriptionId),
 }
 
 impl OutgoingRequest {
@@ -38,6 +42,7 @@ impl OutgoingRequest {
         Ok(match effect.kind.as_str() {
             Message::KIND => Some(Self::Message(Message::parse(&effect.body)?)),
             HttpRequest::KIND => Some(Self::Http(Box::new(HttpRequest::parse(&effect.body)?))),
+            GroupEvent::KIND => Some(Self::GroupEvent(GroupEvent::parse(&effect.body)?)),
             _ => None,
         })
     }
@@ -48,6 +53,7 @@ impl OutgoingRequest {
         match self {
             Self::Message(message) => Receiver::Entity(message.to.clone()),
             Self::Http(request) => Receiver::Host(request.authority()),
+            Self::GroupEvent(event) => Receiver::ConsumerGroup(event.group.clone()),
         }
     }
 
@@ -57,6 +63,7 @@ impl OutgoingRequest {
         match self {
             Self::Message(message) => message.to.to_string(),
             Self::Http(request) => request.url.to_string(),
+            Self::GroupEvent(event) => event.group.to_string(),
         }
     }
 
@@ -66,6 +73,7 @@ impl OutgoingRequest {
         match self {
             Self::Message(message) => &message.command,
             Self::Http(request) => request.method.as_str(),
+            Self::GroupEvent(_) => "receive",
         }
     }
 
@@ -75,6 +83,7 @@ impl OutgoingRequest {
         match self {
             Self::Message(message) => message.respond_with.as_ref(),
             Self::Http(request) => request.respond_with.as_ref(),
+            Self::GroupEvent(_) => None,
         }
     }
 
@@ -83,6 +92,7 @@ impl OutgoingRequest {
         match self {
             Self::Message(message) => message.context.as_deref(),
             Self::Http(request) => request.context.as_deref(),
+            Self::GroupEvent(_) => None,
         }
     }
 
@@ -106,6 +116,7 @@ impl OutgoingRequest {
             + match self {
                 Self::Message(message) => 256 + message.body.len(),
                 Self::Http(request) => request.memory_bytes(),
+                Self::GroupEvent(event) => 256 + event.cloud_event.len(),
             }
     }
 }

@@ -1,6 +1,9 @@
 //! Subscriptions: entities get the events of other types as commands.
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
@@ -11,7 +14,7 @@ use crate::{
     TimestampMs, TraceContext, timestamp,
 };
 
-/// The most subscriptions and webhooks of a type.
+/// The most subscriptions of a type, including webhooks and consumer groups.
 pub const SUBSCRIPTIONS_MAX: usize = 32;
 
 /// A subscription of a type to the events of another one, as the manifest declares it. Each event is sent to one
@@ -34,7 +37,7 @@ pub struct Subscription {
     pub since: Option<TimestampMs>,
 }
 
-/// Identifies a subscription or a webhook in a cluster. Its text is `type/name`.
+/// Identifies a subscription, webhook or consumer group in a cluster. Its text is `type/name`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SubscriptionId(Box<str>);
 
@@ -107,13 +110,25 @@ impl Subscription {
     }
 }
 
-/// Checks the name of a subscription or webhook.
+/// Checks the name of a subscription.
 pub(crate) fn check_name(name: &str) -> Result<(), String> {
     if crate::address::is_kebab_name(name, 64) {
         return Ok(());
     }
     Err("a name has 1 to 64 lower-case letters, digits and hyphens, and starts with a letter"
         .into())
+}
+
+/// Checks that a component has the events.
+pub(crate) fn check_events(
+    events: &BTreeSet<String>,
+    description: &Description,
+) -> Result<(), String> {
+    match events.iter().find(|event| !description.has_event(event)) {
+        Some(unknown) => Err(format!("the component has no event {unknown:?}")),
+        None if events.is_empty() => Err("events must name at least one event".into()),
+        None => Ok(()),
+    }
 }
 
 /// The entity id in a field of an event. A number counts as its text.
@@ -137,6 +152,12 @@ impl SubscriptionId {
     #[must_use]
     pub fn subscriber(&self) -> &str {
         self.0.split_once('/').map_or(&self.0, |(subscriber, _)| subscriber)
+    }
+
+    /// The subscription's name in the manifest.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.0.split_once('/').map_or("", |(_, name)| name)
     }
 
     /// The id as a text.

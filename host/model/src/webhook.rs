@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::{
-    Description, Effect, HttpRequest, RecordedEvent, TimestampMs, subscription::check_name,
+    Description, Effect, HttpRequest, RecordedEvent, TimestampMs,
+    subscription::{check_events, check_name},
     timestamp,
 };
 
@@ -47,12 +48,7 @@ impl Webhook {
     /// What is wrong.
     pub(crate) fn check(&self, name: &str, description: &Description) -> Result<(), String> {
         check_name(name)?;
-        if self.events.is_empty() {
-            return Err("events must name at least one event".into());
-        }
-        if let Some(unknown) = self.events.iter().find(|event| !description.has_event(event)) {
-            return Err(format!("the component has no event {unknown:?}"));
-        }
+        check_events(&self.events, description)?;
         let request = HttpRequest::parse(&self.effect(None).body);
         request.map(drop).map_err(|error| error.to_string())
     }

@@ -42,7 +42,8 @@ pub use scheduler::INJECTED_PANIC;
 pub use scheduler::{RunQueue, Task, Workers};
 pub use stead_journal::{JournalOptions, RealDisk};
 pub use stead_partition::{
-    Delivery, EngineConfig, HttpDelivery, PlantedBug, SUBSCRIBED_BYTES_MAX, SendError, SendResult,
+    Delivery, EngineConfig, GroupDelivery, HttpDelivery, PlantedBug, SUBSCRIBED_BYTES_MAX,
+    SendError, SendResult,
 };
 pub use stead_sandbox::{Compiler, LoadLimits, SandboxOptions, compile_worker_main};
 pub use type_catalog::{TypeCatalog, TypeChange};

@@ -1,6 +1,8 @@
 //! What a partition sends for the effects of its entities.
 
-use stead_model::{Address, Command, HttpRequest, MessageId, RequestId, SubscriptionId};
+use stead_model::{
+    Address, Command, GroupEvent, HttpRequest, MessageId, RequestId, SubscriptionId,
+};
 
 /// A request for an effect. The processor needs a [`SendResult`](crate::SendResult) for each.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -9,6 +11,8 @@ pub enum Delivery {
     Command(Box<Command>),
     /// A request to a service outside the cluster.
     Http(Box<HttpDelivery>),
+    /// An event of an entity, which is offered to a consumer group.
+    GroupEvent(Box<GroupDelivery>),
 }
 
 /// An HTTP request of an entity.
@@ -24,6 +28,17 @@ pub struct HttpDelivery {
     pub webhook: Option<SubscriptionId>,
 }
 
+/// An event for a consumer group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupDelivery {
+    /// Identifies the effect.
+    pub id: MessageId,
+    /// The entity that recorded the event.
+    pub from: Address,
+    /// The event.
+    pub event: GroupEvent,
+}
+
 impl Delivery {
     /// The entity and the id that the result must have.
     #[must_use]
@@ -31,6 +46,7 @@ impl Delivery {
         match self {
             Self::Command(command) => (command.address.clone(), command.request_id.clone()),
             Self::Http(delivery) => (delivery.from.clone(), RequestId::Message(delivery.id)),
+            Self::GroupEvent(delivery) => (delivery.from.clone(), RequestId::Message(delivery.id)),
         }
     }
 }

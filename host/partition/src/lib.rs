@@ -41,7 +41,7 @@ pub use action::Action;
 pub use batch::{AppendError, BatchNumber};
 pub use config::{EngineConfig, PlantedBug};
 pub use counters::Counters;
-pub use delivery::{Delivery, HttpDelivery};
+pub use delivery::{Delivery, GroupDelivery, HttpDelivery};
 pub use deployment::{Deployment, ServiceChange};
 pub use engine::{Engine, EngineContext};
 pub use guests::{GuestFault, Guests};

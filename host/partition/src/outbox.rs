@@ -40,7 +40,8 @@ use stead_model::{
 
 use self::backlog::Backlog;
 use crate::{
-    Delivery, EngineConfig, HttpDelivery, PendingEffect, PlantedBug, StoreFault, StoreReader,
+    Delivery, EngineConfig, GroupDelivery, HttpDelivery, PendingEffect, PlantedBug, StoreFault,
+    StoreReader,
     retry_delay::{retry_delay_ms, with_jitter},
 };
 
@@ -174,6 +175,7 @@ enum SendQueueId {
     Subscription(SubscriptionId, PartitionId),
     Host(Box<str>),
     Webhook(SubscriptionId),
+    ConsumerGroup(SubscriptionId),
 }
 
 /// The requests to one partition, host or webhook.
@@ -361,7 +363,7 @@ impl Outbox {
     fn partition_of(&self, receiver: &Receiver) -> Option<PartitionId> {
         match receiver {
             Receiver::Entity(address) => Some(self.partitions.partition_of(address)),
-            Receiver::Host(_) | Receiver::Webhook(_) => None,
+            Receiver::Host(_) | Receiver::Webhook(_) | Receiver::ConsumerGroup(_) => None,
         }
     }
 
@@ -378,6 +380,7 @@ impl Outbox {
                 SendQueueId::Partition(_) => SENDING_MAX,
                 SendQueueId::Subscription(..) => SENDING_OF_SUBSCRIPTION_MAX,
                 SendQueueId::Host(_) | SendQueueId::Webhook(_) => SENDING_TO_HOST_MAX,
+                SendQueueId::ConsumerGroup(_) => SUBSCRIPTION_MESSAGES_MAX,
             };
             let queue = self.queues.entry(queue_id.clone()).or_default();
             if queue.sending >= sending_max {
@@ -422,6 +425,7 @@ impl Outbox {
             }
             (None, Receiver::Host(host)) => SendQueueId::Host(host),
             (None, Receiver::Webhook(id)) => SendQueueId::Webhook(id),
+            (None, Receiver::ConsumerGroup(id)) => SendQueueId::ConsumerGroup(id),
         })
     }
 
@@ -448,6 +452,11 @@ impl Outbox {
             (Some((response, name)), _) => (&pending.from, name, response),
             (None, OutgoingRequest::Message(message)) => {
                 (&message.to, &message.command, &message.body)
+            }
+            (None, OutgoingRequest::GroupEvent(event)) => {
+                let (from, event) = (pending.from.clone(), event.clone());
+                let delivery = GroupDelivery { id: message_id, from, event };
+                return Some(Delivery::GroupEvent(Box::new(delivery)));
             }
             (None, OutgoingRequest::Http(request)) => {
                 let (from, mut request) = (pending.from.clone(), (**request).clone());
@@ -489,7 +498,7 @@ impl Outbox {
                 let handled = RequestId::Message(MessageId { stream, effect: id });
                 pending.trace.child(&message.to, &handled)
             }
-            OutgoingRequest::Message(_) | OutgoingRequest::Http(_) => pending.trace,
+            _ => pending.trace,
         };
         Some(Delivery::Command(Box::new(Command {
             address: address.clone(),

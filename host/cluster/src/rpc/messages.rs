@@ -5,9 +5,10 @@ use std::{collections::BTreeSet, time::Duration};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stead_api::{
-    CallError, ClusterChangeError, CommandReply, DeadLetter, DeferredCommand, DeployError,
-    DrainResponse, EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage, FeedQuery,
-    NodeCounters, SubscriptionStatus, TargetPlacement, TracedCommand, ViewError,
+    Acknowledgement, CallError, ClusterChangeError, CommandReply, DeadLetter, DeferredCommand,
+    DeployError, DrainResponse, EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage,
+    FeedQuery, LeasedEvent, NodeCounters, SubscriptionStatus, TargetPlacement, TracedCommand,
+    ViewError,
 };
 use stead_consensus::GroupStatus;
 use stead_model::{
@@ -98,6 +99,10 @@ pub enum Request {
     BootstrapGroup { partition: PartitionId },
     /// Return the receiver's counters.
     NodeCounters,
+    /// Lease events that the receiver's partitions offer to a consumer group.
+    LeaseEvents { group: SubscriptionId, count_max: u64 },
+    /// Acknowledge leased events.
+    Acknowledge { group: SubscriptionId, acknowledgements: Vec<Acknowledgement> },
 }
 
 /// The response to a request of the corresponding kind.
@@ -143,6 +148,9 @@ pub enum Response {
     /// The receiver did not execute the request, and why.
     Refused(String),
     NodeCounters(NodeCounters),
+    LeasedEvents(Vec<LeasedEvent>),
+    /// How many of the events were waiting for their acknowledgement.
+    Acknowledged(u64),
 }
 
 /// A part of a component.

@@ -15,6 +15,7 @@ use super::{
     messages::{ComponentPart, Request, Response, decode_request, encode_response},
 };
 use crate::{
+    consumer_groups::leases::EventLeases,
     entity_server::EntityServer,
     membership::node_blocklist::NodeBlocklist,
     metadata::{type_changes::TypeChanges, type_sync::TypeSync, view_changes::ViewChanges},
@@ -43,6 +44,7 @@ pub(crate) struct RpcServer<G: ActorGuests> {
     pub executor: Arc<StepExecutor>,
     pub controller: Arc<PlacementController>,
     pub drain: Drain,
+    pub leases: Arc<EventLeases>,
     pub recovery: Arc<QuorumRecovery>,
 }
 
@@ -170,6 +172,14 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
                 Response::Entities(entities.await)
             }
             .boxed(),
+            Request::LeaseEvents { group, count_max } => {
+                let events = self.leases.lease(&group, to_usize(count_max));
+                std::future::ready(Response::LeasedEvents(events)).boxed()
+            }
+            Request::Acknowledge { group, acknowledgements } => {
+                let count = self.leases.acknowledge(&group, acknowledgements);
+                std::future::ready(Response::Acknowledged(count)).boxed()
+            }
             Request::PlacementStep(step) => async move {
                 Response::PlacementStep(Arc::clone(&self.executor).execute(step).await)
             }

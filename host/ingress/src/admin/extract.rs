@@ -8,7 +8,6 @@ use stead_model::{Address, EntityId, EntityType, NodeId, ViewName};
 
 use super::AdminInner;
 use crate::{
-    json::JsonError,
     percent::{self, PercentError},
     problem::Problem,
     request_body::BufferedBody,
@@ -124,10 +123,7 @@ pub async fn read_json<T: DeserializeOwned>(
     request: Request,
 ) -> AdminResult<T> {
     let body = read_body(admin, request, admin.options.json_bytes_max).await?;
-    serde_json::from_slice(&body.bytes).map_err(|error| {
-        let error = JsonError::from(error);
-        Problem::malformed_body(format!("the body can't be parsed: {error}"), &error)
-    })
+    serde_json::from_slice(&body.bytes).map_err(Problem::unparsable_body)
 }
 
 impl AdminInner {

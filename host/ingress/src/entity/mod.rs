@@ -1,6 +1,7 @@
 //! The entity endpoints: commands and queries, at `/entities/…` and at custom routes.
 //!
 //! Queries of views are at `/views/…`, see [`view_queries`], and events at `/events/…`, see [`public_events`].
+//! [`consumer_groups`] serves `/consumer-groups/…`.
 //!
 //! [`request`] handles a request: it resolves the [`target`], checks the [`headers`], reads the
 //! body, builds the [`argument`] and calls the service. The [`type_table`] caches what depends
@@ -8,6 +9,7 @@
 //! a router.
 
 mod argument;
+mod consumer_groups;
 mod custom_routes;
 mod deferred;
 mod headers;
@@ -85,6 +87,8 @@ struct Ingress {
     followers: Arc<Semaphore>,
     /// Limits the clients that follow events.
     event_followers: Arc<Semaphore>,
+    /// Limits the consumers that wait for events.
+    consumers: Semaphore,
     /// Whether all clients are on this machine.
     is_loopback: bool,
 }
@@ -98,6 +102,7 @@ impl Ingress {
     ) -> Self {
         let (type_table, body_budget) = (Default::default(), BodyBudget::new(&options.bodies));
         let followers = Arc::new(Semaphore::new(options.connections.connections_max / 2));
+        let consumers = Semaphore::new(consumer_groups::WAITING_MAX);
         let event_followers = Arc::new(Semaphore::new(public_events::FOLLOWERS_MAX));
         Self {
             service,
@@ -106,6 +111,7 @@ impl Ingress {
             options,
             phase,
             followers,
+            consumers,
             event_followers,
             is_loopback,
         }
@@ -121,6 +127,8 @@ impl Handler for Ingress {
             view_queries::run(&self, &request, path).await
         } else if let Some(entity_type) = public_events::type_in_path(path) {
             public_events::follow(&self, &request, entity_type).await
+        } else if path.starts_with(consumer_groups::PREFIX) {
+            Box::pin(consumer_groups::handle(&self, request)).await
         } else {
             let response = request::handle(&self, request).await;
             response.map(|response| response.map(IngressBody::Complete))

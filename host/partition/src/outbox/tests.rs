@@ -57,7 +57,7 @@ fn commands(outbox: &mut Outbox, now: TimestampMs) -> Vec<Command> {
     let deliveries = outbox.start_sending(now).into_iter();
     let commands = deliveries.map(|delivery| match delivery {
         Delivery::Command(command) => *command,
-        Delivery::Http(_) => panic!("a command"),
+        _ => panic!("a command"),
     });
     commands.collect()
 }
@@ -306,7 +306,7 @@ fn http_effect(index: u64, respond_with: &str) -> PendingEffect {
 fn send_http(outbox: &mut Outbox, now: TimestampMs) -> Option<(String, MessageId)> {
     match outbox.start_sending(now).pop()? {
         Delivery::Http(delivery) => Some((delivery.request.url.path().to_owned(), delivery.id)),
-        Delivery::Command(command) => panic!("{command:?}"),
+        other => panic!("{other:?}"),
     }
 }
 
@@ -355,6 +355,7 @@ fn http_request_is_repeated_for_the_given_time() {
         for now in (0..20_000).step_by(100).map(|ms| NOW.plus_ms(ms)) {
             for delivery in outbox.start_sending(now) {
                 match delivery {
+                    Delivery::GroupEvent(event) => panic!("{event:?}"),
                     Delivery::Http(delivery) => {
                         attempts += 1;
                         let error = SendError::Receiver("refused".into());

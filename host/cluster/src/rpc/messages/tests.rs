@@ -14,6 +14,7 @@ fn address() -> Address {
 fn requests() -> Vec<Request> {
     let entity_type = || "a".parse().expect("a type");
     let (partition, node) = (PartitionId(300), NodeId(7));
+    let ack_id = "7-3-512-0".parse().expect("an ack id");
     vec![
         Request::Command(Command {
             address: address(),
@@ -84,6 +85,11 @@ fn requests() -> Vec<Request> {
         Request::ForceSingleVoter { partition, lost: node, above: Term(300) },
         Request::BootstrapGroup { partition },
         Request::NodeCounters,
+        Request::LeaseEvents { group: "a/g".into(), count_max: 300 },
+        Request::Acknowledge {
+            group: "a/g".into(),
+            acknowledgements: vec![Acknowledgement { ack_id, rejection: Some("no".into()) }],
+        },
     ]
 }
 
@@ -140,6 +146,11 @@ fn responses() -> Vec<Response> {
         Response::GroupRecovered(Ok(())),
         Response::Refused("no".into()),
         Response::NodeCounters(NodeCounters { cpu_time_us: 300, ..NodeCounters::default() }),
+        Response::LeasedEvents(vec![LeasedEvent {
+            ack_id: "7-3-512-0".parse().expect("an ack id"),
+            cloud_event: "{}".into(),
+        }]),
+        Response::Acknowledged(300),
     ]
 }
 
