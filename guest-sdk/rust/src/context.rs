@@ -1,5 +1,9 @@
 //! What commands and queries get besides the state.
 
+use std::fmt::Display;
+
+use serde::Serialize;
+
 use crate::{
     Effect, Entity, HttpRequest, Message, PendingReply, Reply, Sender, Timer, host,
     return_type::EncodeAfter,
@@ -41,6 +45,15 @@ impl<E: Entity> Context<E> {
     /// returns an error, nothing is sent.
     pub fn send(&mut self, message: Message) {
         self.effects.push(Effect::Send(message));
+    }
+
+    /// Publishes a value to a topic, once this command's events are stored. Subscribers get the values with the same key
+    /// in order. If the command returns an error, nothing is published.
+    ///
+    /// # Panics
+    /// If the value has no JSON form.
+    pub fn publish(&mut self, topic: &str, key: impl Display, value: impl Serialize) {
+        self.send(Message::new(format!("{topic}/{key}"), "publish", value));
     }
 
     /// Sends an HTTP request to a service outside the cluster, once this command's events are stored. If

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use stead_model::{
     ComponentHash, Description, EntityType, EventConsumer, Manifest, SubscriptionControls,
-    SubscriptionId, TimestampMs, TypeVersion,
+    SubscriptionId, TimestampMs, TypeVersion, topic,
 };
 
 /// The current deployment of a type.
@@ -28,6 +28,12 @@ pub struct DeployedType {
 }
 
 impl DeployedType {
+    /// Whether the type is a topic.
+    #[must_use]
+    pub fn is_topic(&self) -> bool {
+        self.description == topic::description()
+    }
+
     /// The type's subscriptions of all kinds.
     #[must_use]
     pub fn event_consumers(&self) -> Vec<EventConsumer> {

@@ -33,6 +33,7 @@ mod subscription;
 mod subscription_control;
 mod timer;
 mod timestamp;
+pub mod topic;
 mod trace;
 mod view_name;
 mod webhook;

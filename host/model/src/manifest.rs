@@ -286,7 +286,9 @@ fn check_route(
         return Err("the path must start with a slash and have at most 256 bytes".into());
     }
     let first = route.path.split('/').nth(1);
-    if let Some(first @ ("consumer-groups" | "entities" | "events" | "requests" | "views")) = first
+    if let Some(
+        first @ ("consumer-groups" | "entities" | "events" | "requests" | "topics" | "views"),
+    ) = first
     {
         return Err(format!("paths under /{first} are reserved for Stead's own routes"));
     }

@@ -10,16 +10,16 @@ use std::{
 use stead_api::{ComponentInfo, DeployError, DeployedType, VersionInfo};
 use stead_model::{
     ComponentHash, EntityType, Manifest, SubscriptionChange, SubscriptionControls, SubscriptionId,
-    TimestampMs, TypeVersion,
+    TimestampMs, TypeVersion, topic,
 };
 use stead_partition::{Deployment, ServiceChange};
-use stead_sandbox::{LoadedComponent, Sandbox};
+use stead_sandbox::Sandbox;
 
 use crate::{
     component_store::ComponentStore,
     partitions::Partitions,
     route_conflict,
-    sandbox_guests::{DeployedComponent, SandboxGuests},
+    sandbox_guests::{Component, DeployedComponent, SandboxGuests},
     type_catalog::{TypeCatalog, TypeChange},
     type_metadata::{TypeMetadata, VersionMetadata},
 };
@@ -36,6 +36,7 @@ pub struct Deployments {
     sandbox: Arc<Sandbox>,
     components: ComponentStore,
     component_bytes_max: u64,
+    outcome_bytes_max: usize,
     partitions: Partitions<SandboxGuests>,
     /// Held while metadata is applied, which may take as long as a compilation.
     applying: Mutex<()>,
@@ -50,12 +51,14 @@ impl Deployments {
         sandbox: Arc<Sandbox>,
         components: ComponentStore,
         component_bytes_max: u64,
+        outcome_bytes_max: usize,
         partitions: Partitions<SandboxGuests>,
     ) -> Self {
         Self {
             sandbox,
             components,
             component_bytes_max,
+            outcome_bytes_max,
             partitions,
             applying: Mutex::default(),
             metadata: Mutex::default(),
@@ -74,7 +77,7 @@ impl Deployments {
         Ok(ComponentInfo {
             component: hash,
             bytes: bytes.len() as u64,
-            description: component.description().clone(),
+            description: component.description(),
         })
     }
 
@@ -130,7 +133,7 @@ impl Deployments {
         let bytes = self.component(hash)?.ok_or(DeployError::UnknownComponent(hash))?;
         let component = self.load(&bytes)?;
         manifest
-            .check(component.description())
+            .check(&component.description())
             .map_err(|error| DeployError::Manifest(error.to_string()))?;
         self.check_routes(&manifest)?;
         let metadata = self.metadata();
@@ -140,6 +143,14 @@ impl Deployments {
             )));
         }
         let current = metadata.get(&manifest.entity_type).cloned().unwrap_or_default();
+        let is_topic = |hash| hash == ComponentStore::hash(topic::COMPONENT);
+        if current.current().is_some_and(|deployed| is_topic(deployed.component) != is_topic(hash))
+        {
+            return Err(DeployError::Manifest(format!(
+                "a topic and an entity type can't both have the name {}; choose another name",
+                manifest.entity_type
+            )));
+        }
         Ok(current.with_deployment(VersionMetadata {
             version: TypeVersion(0),
             component: hash,
@@ -205,13 +216,16 @@ impl Deployments {
         }
     }
 
-    fn load_stored(&self, hash: ComponentHash) -> Result<LoadedComponent, DeployError> {
+    fn load_stored(&self, hash: ComponentHash) -> Result<Component, DeployError> {
         let bytes = self.component(hash)?.ok_or(DeployError::UnknownComponent(hash))?;
         self.load(&bytes)
     }
 
-    fn load(&self, bytes: &[u8]) -> Result<LoadedComponent, DeployError> {
-        self.sandbox.load(bytes).map_err(|error| match error.is_host_error() {
+    fn load(&self, bytes: &[u8]) -> Result<Component, DeployError> {
+        if bytes == topic::COMPONENT {
+            return Ok(Component::Topic { bytes_max: self.outcome_bytes_max });
+        }
+        self.sandbox.load(bytes).map(Component::Wasm).map_err(|error| match error.is_host_error() {
             true => DeployError::storage(error),
             false => DeployError::Component(error.to_string()),
         })
@@ -222,7 +236,7 @@ impl Deployments {
         &self,
         version: &VersionMetadata,
         subscription_controls: SubscriptionControls,
-        component: LoadedComponent,
+        component: Component,
     ) {
         let deployed = DeployedType {
             subscription_controls,
@@ -231,7 +245,7 @@ impl Deployments {
             component: version.component,
             component_bytes: version.component_bytes,
             deployed_at: version.deployed_at,
-            description: component.description().clone(),
+            description: component.description(),
         };
         let entity_type = deployed.manifest.entity_type.clone();
         self.partitions.change_service(&ServiceChange::Deploy(Deployment {

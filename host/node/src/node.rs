@@ -120,6 +120,7 @@ impl Node {
     pub fn open(options: NodeOptions, mode: ClusterMode) -> Result<(Self, NodeThreads), OpenError> {
         let stack_bytes = worker_stack_bytes(&options.sandbox.limits);
         let count = options.journal.partitions;
+        let outcome_bytes_max = options.sandbox.limits.outcome_bytes_max;
         let component_bytes_max = options.sandbox.load.component_bytes_max as u64;
         std::fs::create_dir_all(&options.directory)
             .map_err(system("creating the data directory"))?;
@@ -149,8 +150,13 @@ impl Node {
             .map_err(system("starting worker threads"))?;
         let ticker = Ticker::start(partitions.clone(), clock.clone())
             .map_err(system("starting a thread"))?;
-        let deployments =
-            Deployments::new(sandbox, components, component_bytes_max, partitions.clone());
+        let deployments = Deployments::new(
+            sandbox,
+            components,
+            component_bytes_max,
+            outcome_bytes_max,
+            partitions.clone(),
+        );
         let threads = NodeThreads {
             consensus: consensus.clone(),
             partitions: partitions.clone(),

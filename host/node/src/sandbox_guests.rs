@@ -1,16 +1,40 @@
-//! Lets the engine run entities in the sandbox.
+//! Lets the engine run entities in the sandbox. Topics need none, because their code is part of the host.
 
 use std::{sync::LazyLock, time::Instant};
 
-use stead_model::{Address, Command, EntityType, Event, Outcome, Rejection};
+use stead_model::{Address, Command, Description, EntityType, Event, Outcome, Rejection, topic};
 use stead_partition::{GuestFault, Guests};
-use stead_sandbox::{Entity, Instance, LoadedComponent, SandboxFault};
+use stead_sandbox::{Entity, LoadedComponent, SandboxFault};
+
+/// A component that entities can be created from.
+#[derive(Debug, Clone)]
+pub enum Component {
+    /// A compiled WebAssembly component.
+    Wasm(LoadedComponent),
+    /// The built-in code of topics, with the size limit of a publication.
+    Topic { bytes_max: usize },
+}
+
+impl Component {
+    pub(crate) fn description(&self) -> Description {
+        match self {
+            Self::Wasm(component) => component.description().clone(),
+            Self::Topic { .. } => topic::description(),
+        }
+    }
+}
+
+/// An instance of a [`Component`].
+pub enum Instance {
+    Wasm(Box<stead_sandbox::Instance>),
+    Topic { bytes_max: usize },
+}
 
 /// A loaded component, and the type that it is deployed as.
 #[derive(Debug, Clone)]
 pub struct DeployedComponent {
     /// The component.
-    pub component: LoadedComponent,
+    pub component: Component,
     /// The type.
     pub entity_type: EntityType,
 }
@@ -33,14 +57,25 @@ fn fault(fault: SandboxFault) -> GuestFault {
 impl Guests for SandboxGuests {
     type Component = DeployedComponent;
     type Instance = Instance;
-    type Entity = Entity;
+    /// `None` for an entity of a topic, which has no state.
+    type Entity = Option<Entity>;
 
     fn instantiate(&mut self, code: &DeployedComponent) -> Result<Instance, GuestFault> {
-        code.component.instantiate(&code.entity_type).map_err(fault)
+        Ok(match &code.component {
+            Component::Wasm(component) => {
+                Instance::Wasm(component.instantiate(&code.entity_type).map_err(fault)?.into())
+            }
+            Component::Topic { bytes_max } => Instance::Topic { bytes_max: *bytes_max },
+        })
     }
 
-    fn create(&mut self, instance: &mut Instance, address: &Address) -> Result<Entity, GuestFault> {
-        instance.create(&address.id).map_err(fault)
+    fn create(
+        &mut self,
+        instance: &mut Instance,
+        address: &Address,
+    ) -> Result<Self::Entity, GuestFault> {
+        let Instance::Wasm(instance) = instance else { return Ok(None) };
+        instance.create(&address.id).map(Some).map_err(fault)
     }
 
     fn restore(
@@ -48,60 +83,82 @@ impl Guests for SandboxGuests {
         instance: &mut Instance,
         address: &Address,
         snapshot: &[u8],
-    ) -> Result<Result<Entity, String>, GuestFault> {
-        instance.restore(&address.id, snapshot).map_err(fault)
+    ) -> Result<Result<Self::Entity, String>, GuestFault> {
+        let Instance::Wasm(instance) = instance else { return Ok(Ok(None)) };
+        Ok(instance.restore(&address.id, snapshot).map_err(fault)?.map(Some))
     }
 
     fn apply(
         &mut self,
         instance: &mut Instance,
-        entity: &mut Entity,
+        entity: &mut Self::Entity,
         address: &Address,
         events: &[Event],
     ) -> Result<Result<(), String>, GuestFault> {
+        let (Instance::Wasm(instance), Some(entity)) = (instance, entity) else {
+            return Ok(Ok(()));
+        };
         instance.apply(entity, &address.id, events).map_err(fault)
     }
 
     fn handle(
         &mut self,
         instance: &mut Instance,
-        entity: &mut Entity,
+        entity: &mut Self::Entity,
         command: &Command,
     ) -> Result<Result<Outcome, Rejection>, GuestFault> {
         let Command { address, sender, name, body, .. } = command;
-        instance.handle(entity, &address.id, sender, name, body).map_err(fault)
+        match (instance, entity) {
+            (Instance::Wasm(instance), Some(entity)) => {
+                instance.handle(entity, &address.id, sender, name, body).map_err(fault)
+            }
+            (Instance::Wasm(_), None) => {
+                Err(GuestFault::Host("the entity is of another instance".into()))
+            }
+            (Instance::Topic { bytes_max }, _) => Ok(topic::publish(body, *bytes_max)),
+        }
     }
 
     fn query(
         &mut self,
         instance: &mut Instance,
-        entity: &mut Entity,
+        entity: &mut Self::Entity,
         address: &Address,
         query: &str,
         body: &[u8],
     ) -> Result<Result<Vec<u8>, Rejection>, GuestFault> {
+        let (Instance::Wasm(instance), Some(entity)) = (instance, entity) else {
+            return Err(GuestFault::Host("a topic has no queries".into()));
+        };
         instance.query(entity, &address.id, query, body).map_err(fault)
     }
 
     fn snapshot(
         &mut self,
         instance: &mut Instance,
-        entity: &mut Entity,
+        entity: &mut Self::Entity,
         address: &Address,
     ) -> Result<Vec<u8>, GuestFault> {
+        let (Instance::Wasm(instance), Some(entity)) = (instance, entity) else {
+            return Ok(b"null".to_vec());
+        };
         instance.snapshot(entity, &address.id).map_err(fault)
     }
 
-    fn release(&mut self, instance: &mut Instance, entity: Entity) -> Result<(), GuestFault> {
+    fn release(&mut self, instance: &mut Instance, entity: Self::Entity) -> Result<(), GuestFault> {
+        let (Instance::Wasm(instance), Some(entity)) = (instance, entity) else { return Ok(()) };
         instance.release(entity).map_err(fault)
     }
 
     fn memory_bytes(&self, instance: &Instance) -> usize {
-        instance.memory_bytes()
+        match instance {
+            Instance::Wasm(instance) => instance.memory_bytes(),
+            Instance::Topic { .. } => 0,
+        }
     }
 
     fn is_room_scarce(&self, instance: &Instance) -> bool {
-        instance.is_room_scarce()
+        matches!(instance, Instance::Wasm(instance) if instance.is_room_scarce())
     }
 
     fn clock_us(&self) -> u64 {

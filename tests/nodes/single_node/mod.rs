@@ -22,6 +22,7 @@ mod senders;
 mod subscriptions;
 mod test_service;
 mod timers;
+mod topics;
 mod traces;
 mod versions;
 mod webhooks;

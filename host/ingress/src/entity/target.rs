@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http::{Method, StatusCode};
-use stead_model::{Address, AddressError, EntityId};
+use stead_model::{Address, AddressError, EntityId, topic};
 
 use super::{
     type_entry::{OperationEntry, OperationKind, TypeEntry},
@@ -16,6 +16,8 @@ const URI_BYTES_MAX: usize = 16 << 10;
 
 /// The prefix of the standard routes, which every type has.
 const PREFIX: &str = "/entities/";
+/// The prefix of the routes that publish to a topic.
+const TOPICS_PREFIX: &str = "/topics/";
 
 /// The target of a request.
 pub enum Target<'a> {
@@ -43,6 +45,9 @@ pub fn resolve<'a>(
         return Err(uri_too_long(format!(
             "the URL has {size} bytes; the maximum is {URI_BYTES_MAX}"
         )));
+    }
+    if let Some(rest) = uri.path().strip_prefix(TOPICS_PREFIX) {
+        return resolve_topic(table, method, rest);
     }
     match uri.path().strip_prefix(PREFIX) {
         Some(rest) => resolve_standard_route(table, method, rest),
@@ -87,6 +92,27 @@ fn resolve_standard_route<'a>(
     let id = entity_id(&decode("the id", id)?)?;
     let address = Address::new(entity_type.entity_type.clone(), id);
     Ok(Target::Operation { address, operation, fields: Vec::new() })
+}
+
+/// Resolves `{topic}` or `{topic}/{key}` behind `/topics/`.
+fn resolve_topic<'a>(
+    table: &'a TypeTable,
+    method: &Method,
+    rest: &str,
+) -> Result<Target<'a>, Problem> {
+    let (name, key) = rest.split_once('/').unwrap_or((rest, topic::DEFAULT_KEY));
+    if !table.entity_type(name).is_some_and(|entry| entry.is_topic) {
+        let detail = format!(
+            "there is no topic {:?}; `stead deploy --topic NAME` creates a topic",
+            truncate(name)
+        );
+        return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-topic", detail));
+    }
+    resolve_standard_route(
+        table,
+        method,
+        &format!("{name}/{}/{}", key.replace('/', "%2F"), topic::PUBLISH),
+    )
 }
 
 /// Resolves a route that a type's manifest defines.

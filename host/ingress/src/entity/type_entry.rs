@@ -14,6 +14,8 @@ pub struct TypeEntry {
     pub deployed: Arc<DeployedType>,
     /// The type's name.
     pub entity_type: EntityType,
+    /// Whether the type is a topic.
+    pub is_topic: bool,
     operations: HashMap<Box<str>, Arc<OperationEntry>>,
     /// The names of the type's commands.
     pub commands: Vec<String>,
@@ -64,6 +66,7 @@ impl TypeEntry {
         });
         Self {
             entity_type: deployed.manifest.entity_type.clone(),
+            is_topic: deployed.is_topic(),
             operations: operations.collect(),
             commands: names(&description.commands),
             queries: names(&description.queries),

@@ -170,7 +170,8 @@ impl<G: Guests> Instances<G> {
 
     /// See [`Guests::is_room_scarce`].
     pub fn is_room_scarce(&self, guests: &G) -> bool {
-        let instance = self.instances.values().next();
+        // An instance without memory, such as that of a topic, knows nothing about the limit.
+        let instance = self.instances.values().find(|one| guests.memory_bytes(&one.guests) > 0);
         instance.is_some_and(|instance| guests.is_room_scarce(&instance.guests))
     }
 

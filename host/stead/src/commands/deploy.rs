@@ -1,22 +1,23 @@
-//! `stead deploy`: deploys an entity type or a view.
+//! `stead deploy`: deploys an entity type, a view or a topic.
 
 use std::path::{Path, PathBuf};
 
-use stead_model::{EntityType, Manifest, Operation};
+use stead_api::DeployedType;
+use stead_model::{EntityType, Manifest, Operation, topic};
 
 use super::{subscriptions::retention, views};
 use crate::{
-    client::Client,
+    client::{Client, type_path},
     client_flags::{ClientFlags, Session},
     error::CliError,
     output::{escape_controls, format_bytes},
     project::{
         Builder, Component, DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, deploy,
-        example_calls, read_component, read_manifest,
+        example_calls, fetch_deployed_type, read_component, read_manifest,
     },
 };
 
-/// Deploy an entity type or a view.
+/// Deploy an entity type, a view or a topic.
 ///
 /// PATH is a project, a component file, or an SQL file with a view. For a project, its newest release
 /// build is deployed. Running entities switch to the new version between two commands.
@@ -28,6 +29,9 @@ pub struct Args {
     /// Name of the entity type [default: the name in the manifest]
     #[arg(long = "type", value_name = "NAME")]
     entity_type: Option<EntityType>,
+    /// Create a topic with this name, or change its settings with --manifest
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["path", "entity_type", "build", "build_command"])]
+    topic: Option<EntityType>,
     /// Manifest [default: entity.toml in the same directory, if it exists]
     #[arg(long, value_name = "FILE")]
     manifest: Option<PathBuf>,
@@ -50,8 +54,17 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         }
         return views::deploy(&args.path, &session).await;
     }
-    let (component, directory) = find_component(args, &session).await?;
-    let manifest = find_manifest(args, &directory)?;
+    let (component, manifest) = match &args.topic {
+        Some(name) => {
+            let component =
+                Component { path: name.as_str().into(), bytes: topic::COMPONENT.into() };
+            (component, topic_manifest(args, name, &session).await?)
+        }
+        None => {
+            let (component, directory) = find_component(args, &session).await?;
+            (component, find_manifest(args, &directory)?)
+        }
+    };
     let timeout = session.settings.timeout.max(DEPLOY_TIMEOUT_MIN);
     let admin = Client::new(session.settings.admin.clone(), timeout, "--admin or STEAD_ADMIN");
     let deployment = deploy(&admin, &component, &manifest, &session.screen).await?;
@@ -112,10 +125,29 @@ fn find_manifest(args: &Args, directory: &Path) -> Result<Manifest, CliError> {
     }
 }
 
+/// Without `--manifest`, an existing topic keeps its settings.
+async fn topic_manifest(
+    args: &Args,
+    name: &EntityType,
+    session: &Session,
+) -> Result<Manifest, CliError> {
+    if let Some(path) = &args.manifest {
+        return read_manifest(path, Some(name));
+    }
+    let deployed =
+        fetch_deployed_type(&session.admin, &type_path(name)).await?.filter(DeployedType::is_topic);
+    Ok(deployed.map_or_else(|| Manifest::new(name.clone()), |deployed| deployed.manifest))
+}
+
 fn print_deployment(deployment: &Deployment, session: &Session) -> Result<(), CliError> {
     let screen = &session.screen;
     let deployed = &deployment.deployed;
     let (name, version) = (&deployed.manifest.entity_type, deployed.version);
+    if deployed.is_topic() {
+        screen.line(format_args!("deployed the topic {name}"))?;
+        let ingress = &session.settings.ingress;
+        return screen.line(format_args!("try: curl --json '{{}}' {ingress}/topics/{name}"));
+    }
     let component = deployed.component.short();
     if deployment.unchanged {
         return screen

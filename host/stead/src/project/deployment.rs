@@ -69,7 +69,11 @@ pub async fn deploy(
     Ok(Deployment { deployed, unchanged: false, missing_events })
 }
 
-async fn fetch_deployed_type(admin: &Client, path: &str) -> Result<Option<DeployedType>, CliError> {
+/// Fetches the type at a path of the admin API. `None` if it isn't deployed.
+pub async fn fetch_deployed_type(
+    admin: &Client,
+    path: &str,
+) -> Result<Option<DeployedType>, CliError> {
     let action = "fetching the deployed version";
     match admin.send(action, Request::get(path)).await {
         Ok(response) => response.json(action).map(Some),

@@ -15,7 +15,7 @@ mod template;
 
 pub use builder::Builder;
 pub use component::{Component, read_component};
-pub use deployment::{DEPLOY_TIMEOUT_MIN, Deployment, deploy};
+pub use deployment::{DEPLOY_TIMEOUT_MIN, Deployment, deploy, fetch_deployed_type};
 pub use example_calls::example_calls;
 pub use manifest::{MANIFEST_FILE, read_manifest};
 pub use project_directory::Project;

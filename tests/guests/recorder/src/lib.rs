@@ -100,6 +100,12 @@ impl Recorder {
         ctx.record(RecorderEvent::Recorded { serial });
     }
 
+    /// Publishes a serial to the topic `serials`, with the serial as its key. Records nothing.
+    #[command]
+    fn publish(&self, ctx: &mut Context<Self>, serial: String) {
+        ctx.publish("serials", &serial, json!({ "serial": serial }));
+    }
+
     /// Records who sent this command.
     #[command]
     fn record_sender(&self, ctx: &mut Context<Self>, #[body] _argument: Value) {
