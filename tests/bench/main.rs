@@ -7,7 +7,7 @@
 
 mod cluster;
 mod costs;
-mod live_queries;
+mod followers;
 mod looping_guest;
 mod memory;
 mod message_latency;
@@ -50,7 +50,7 @@ const NAMES: [&str; 14] = [
     "timers",
     "subscriptions",
     "views",
-    "live-queries",
+    "followers",
     "replay",
     "memory",
     "recovery",
@@ -90,7 +90,7 @@ async fn measure(name: &str, directory: &Path, extent: Extent) -> Vec<Figure> {
         "timers" => timers::measure(directory, extent).await,
         "subscriptions" => subscriptions::measure(directory, extent).await,
         "views" => views::measure(directory, extent).await,
-        "live-queries" => live_queries::measure(directory, extent).await,
+        "followers" => followers::measure(directory, extent).await,
         "replay" => replay::measure(directory, extent).await,
         "memory" => memory::measure(directory, extent).await,
         "recovery" => recovery::measure(directory, extent).await,

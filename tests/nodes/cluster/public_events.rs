@@ -21,9 +21,8 @@ struct Follower {
     stream: TcpStream,
     unparsed: String,
     events: Vec<Value>,
-    /// The last id, which continues the stream, and how many events came until then.
+    /// The last id, which continues the stream.
     last_id: String,
-    continued: usize,
 }
 
 impl Follower {
@@ -34,7 +33,7 @@ impl Follower {
         let request = format!("GET {path} HTTP/1.0\r\nhost: a\r\nlast-event-id: {last_id}\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("sent");
         let (unparsed, events, last_id) = (String::new(), Vec::new(), last_id.to_owned());
-        let mut follower = Self { stream, unparsed, events, last_id, continued: 0 };
+        let mut follower = Self { stream, unparsed, events, last_id };
         while !follower.unparsed.contains("\r\n\r\n") {
             assert!(follower.read().await, "the response has no head: {}", follower.unparsed);
         }
@@ -61,7 +60,7 @@ impl Follower {
                     let data = field("data: ").map(serde_json::from_str);
                     self.events.extend(data.map(|event| event.expect("JSON")));
                     if let Some(id) = field("id: ") {
-                        (self.last_id, self.continued) = (id.to_owned(), self.events.len());
+                        self.last_id = id.to_owned();
                     }
                     self.unparsed = rest.to_owned();
                 }
@@ -94,8 +93,7 @@ async fn client_gets_each_event_once_although_its_node_is_lost() {
         follower.follow(300).await;
         cluster.kill(node);
         follower.follow(usize::MAX).await;
-        // Later ones come again.
-        follower.events.truncate(follower.continued);
+
         events.append(&mut follower.events);
         last_id = follower.last_id;
         cluster.restart(node).await;

@@ -87,6 +87,7 @@ struct Ingress {
     followers: Arc<Semaphore>,
     /// Limits the clients that follow events.
     event_followers: Arc<Semaphore>,
+    recent_events: public_events::RecentEventsByType,
     /// Limits the consumers that wait for events.
     consumers: Semaphore,
     /// Whether all clients are on this machine.
@@ -103,7 +104,9 @@ impl Ingress {
         let (type_table, body_budget) = (Default::default(), BodyBudget::new(&options.bodies));
         let followers = Arc::new(Semaphore::new(options.connections.connections_max / 2));
         let consumers = Semaphore::new(consumer_groups::WAITING_MAX);
-        let event_followers = Arc::new(Semaphore::new(public_events::FOLLOWERS_MAX));
+        let event_followers =
+            public_events::FOLLOWERS_MAX.min(options.connections.connections_max.div_ceil(4));
+        let event_followers = Arc::new(Semaphore::new(event_followers));
         Self {
             service,
             type_table,
@@ -112,6 +115,7 @@ impl Ingress {
             phase,
             followers,
             consumers,
+            recent_events: Default::default(),
             event_followers,
             is_loopback,
         }

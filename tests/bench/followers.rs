@@ -1,4 +1,4 @@
-//! Clients that follow a query of a view, some of which don't read what they get.
+//! Clients that follow a query of a view or the events of a type. Some of them don't read what they get.
 
 use std::{
     net::SocketAddr,
@@ -12,7 +12,7 @@ use std::{
 
 use http::Method;
 use serde_json::json;
-use stead_tests::node::Node;
+use stead_tests::{node::Node, recorder};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpSocket, TcpStream},
@@ -44,9 +44,38 @@ const CLIENTS_NOT_READING: usize = 100;
 const CHANGE_INTERVAL: Duration = Duration::from_millis(250);
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time from a change until each reading client has it: first without clients that don't read, then beside them.
+/// What the clients follow.
+struct Subject {
+    name: &'static str,
+    read_path: String,
+    unread_path: String,
+}
+
+/// Measures live queries and public events, each on a node of its own.
 pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
-    let node = start_node(&directory.join("data"), &[]).await;
+    let rows = |bytes| format!("/views/serials/all?padding={bytes}");
+    let queries = Subject {
+        name: "a query",
+        read_path: rows(ROW_BYTES),
+        unread_path: rows(ROW_BYTES_NOT_READ),
+    };
+    let events = Subject {
+        name: "events",
+        read_path: "/events/recorder?start=now".into(),
+        unread_path: "/events/recorder".into(),
+    };
+    let mut figures = measure_subject(&directory.join("queries"), extent, queries).await;
+    figures.extend(measure_subject(&directory.join("events"), extent, events).await);
+    figures
+}
+
+/// The time from a change until each reading client has it: first without clients that don't read, then beside them.
+async fn measure_subject(data: &Path, extent: Extent, subject: Subject) -> Vec<Figure> {
+    let Subject { name, read_path, unread_path } = subject;
+    let node = start_node(data, &[]).await;
+    recorder::deploy(&node, json!({"public-events": ["recorded"]})).await;
+    // Clients that don't read ask for these events, too. They are more than a connection can buffer.
+    recorder::fill(&node, "recorder/a", 50_000, false).await;
     let deployed = node.client.send(Method::PUT, node.admin, "/views/serials", &[], SERIALS).await;
     let deployed = deployed.expect("a response");
     assert_eq!(deployed.status, 200, "{}", deployed.text());
@@ -61,32 +90,35 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     let current = Arc::new(AtomicU64::new(0));
     let readers = (0..CLIENTS - CLIENTS_NOT_READING).map(|_| {
         let (sender, current, ingress) = (sender.clone(), Arc::clone(&current), node.ingress);
-        tokio::spawn(async move { read(follow(ingress, ROW_BYTES).await, &current, &sender).await })
+        let path = read_path.clone();
+        tokio::spawn(async move { read(follow(ingress, &path).await, &current, &sender).await })
     });
     let readers: Vec<_> = readers.collect();
     let changes = extent.slices as u64 * extent.slice_s * 4;
-    // The first change comes when all clients follow the query.
+    // The first change comes when all clients are connected.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let mut alone = delays(&node, &mut received, &current, 1..changes).await;
     let with_readers = resident_bytes(node.pid());
     let mut stuck = Vec::new();
     for _ in 0..CLIENTS_NOT_READING {
-        stuck.push(follow(node.ingress, ROW_BYTES_NOT_READ).await);
+        stuck.push(follow(node.ingress, &unread_path).await);
     }
+    // They fill the buffers of their connections.
+    tokio::time::sleep(Duration::from_secs(3)).await;
     let mut beside = delays(&node, &mut received, &current, changes..2 * changes).await;
     let with_stuck = resident_bytes(node.pid());
     readers.iter().for_each(tokio::task::JoinHandle::abort);
     vec![
         Figure::new(
             format!(
-                "a change reaches {} clients, beside {CLIENTS_NOT_READING} that don't read",
+                "a change reaches {} clients that follow {name}, beside {CLIENTS_NOT_READING} that don't read",
                 readers.len()
             ),
             quantiles(&mut beside),
         )
         .reference(format!("without these, {}", quantiles(&mut alone))),
         Figure::new(
-            format!("memory for {CLIENTS} clients that follow a query"),
+            format!("memory for {CLIENTS} clients that follow {name}"),
             format!("{:.0} MiB", (with_stuck - before) / MIB),
         )
         .reference(format!(
@@ -125,12 +157,12 @@ async fn delays(
     delays
 }
 
-/// Follows the query over a connection with a small receive buffer.
-async fn follow(ingress: SocketAddr, row_bytes: u32) -> TcpStream {
+/// Follows a path over a connection with a small receive buffer.
+async fn follow(ingress: SocketAddr, target: &str) -> TcpStream {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.set_recv_buffer_size(4_096).expect("a buffer");
     let mut stream = socket.connect(ingress).await.expect("the node accepts");
-    let target = format!("/views/serials/all?padding={row_bytes}");
+
     let head = "host: a\r\naccept: text/event-stream";
     let request = format!("GET {target} HTTP/1.1\r\n{head}\r\n\r\n");
     stream.write_all(request.as_bytes()).await.expect("sent");

@@ -1,0 +1,148 @@
+//! One client that follows the events of a type.
+//!
+//! Events are read only when the client's connection takes more. So a slow client holds one page in memory.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
+
+use http::StatusCode;
+use stead_api::Service;
+use stead_model::{EntityType, FeedPosition, PartitionId};
+use tokio::sync::watch;
+
+use super::recent_events::{EncodedEvent, RETRY_DELAY, RecentEvents, query};
+use crate::{problem::Problem, server_sent_events::ServerSentEvent};
+
+/// Where a client continues in each partition.
+pub type Positions = BTreeMap<PartitionId, FeedPosition>;
+
+/// Reads the events for one client.
+pub struct Follower {
+    service: Arc<dyn Service>,
+    entity_type: EntityType,
+    recent: watch::Receiver<RecentEvents>,
+    /// The partitions take turns. The last cursor is that of `page`.
+    cursors: VecDeque<Cursor>,
+    /// The events that were read and not sent.
+    page: VecDeque<EncodedEvent>,
+    /// The positions of the events that were sent last, as texts.
+    sent: BTreeMap<PartitionId, String>,
+}
+
+#[derive(Clone, Copy)]
+struct Cursor {
+    partition: PartitionId,
+    position: FeedPosition,
+    /// The generation of the recent events in which the feed has confirmed that the position was not lost.
+    confirmed_in: Option<u64>,
+}
+
+enum Progress {
+    Advanced,
+    CaughtUp,
+    /// The feed had no further events, or could not be read. It is read again after a delay.
+    Behind,
+}
+
+impl Follower {
+    pub fn new(
+        service: Arc<dyn Service>,
+        entity_type: EntityType,
+        recent: watch::Receiver<RecentEvents>,
+        positions: Positions,
+    ) -> Self {
+        let sent = positions.iter().map(|(id, position)| (*id, position.to_string())).collect();
+        let cursor = |(partition, position)| Cursor { partition, position, confirmed_in: None };
+        let cursors = positions.into_iter().map(cursor).collect();
+        Self { service, entity_type, recent, cursors, page: VecDeque::new(), sent }
+    }
+
+    /// The id with which the client continues behind the last event.
+    pub fn id(&self) -> String {
+        self.sent.values().map(String::as_str).collect::<Vec<_>>().join(".")
+    }
+
+    /// Waits for the next public event.
+    pub async fn next_event(&mut self) -> Result<ServerSentEvent, Problem> {
+        loop {
+            if let Some((event, cursor)) = self.page.pop_front().zip(self.cursors.back()) {
+                self.sent.insert(cursor.partition, event.position.to_string());
+                return Ok(ServerSentEvent { id: Some(self.id()), data: Some(event.cloud_event) });
+            }
+            self.read_or_wait().await?;
+            // Another version of the type may have other public events.
+            let names = public_events(&*self.service, &self.entity_type);
+            let names = names.ok_or_else(|| no_public_events(self.entity_type.as_str()))?;
+            self.page.retain(|event| names.contains(&*event.name));
+        }
+    }
+
+    /// Reads a page of the next partition that has one. If none has, waits for a change.
+    async fn read_or_wait(&mut self) -> Result<(), Problem> {
+        self.recent.mark_unchanged();
+        let mut is_behind = false;
+        for _ in 0..self.cursors.len() {
+            let Some(mut cursor) = self.cursors.pop_front() else { break };
+            let progress = self.read(&mut cursor).await;
+            self.cursors.push_back(cursor);
+            match progress? {
+                Progress::Advanced => return Ok(()),
+                Progress::CaughtUp => {}
+                Progress::Behind => is_behind = true,
+            }
+        }
+        if is_behind || self.recent.changed().await.is_err() {
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+
+    async fn read(&mut self, cursor: &mut Cursor) -> Result<Progress, Problem> {
+        let generation = {
+            let recent = self.recent.borrow();
+            // A partition without a leader must not delay the others.
+            let Some(buffer) = recent.get(&cursor.partition).filter(|buffer| buffer.is_available)
+            else {
+                return Ok(Progress::CaughtUp);
+            };
+            if cursor.confirmed_in == Some(buffer.generation)
+                && let Some(events) = buffer.after(cursor.position)
+            {
+                self.page.extend(events);
+                let Some(last) = self.page.back() else { return Ok(Progress::CaughtUp) };
+                cursor.position = last.position;
+                return Ok(Progress::Advanced);
+            }
+            buffer.generation
+        };
+        let read = self.service.feed(query(cursor.partition, cursor.position, &self.entity_type));
+        let Ok(page) = read.await else { return Ok(Progress::Behind) };
+        let page = page.ok_or_else(position_lost)?;
+        if (cursor.position, cursor.confirmed_in) == (page.position, Some(generation)) {
+            return Ok(Progress::Behind);
+        }
+        (cursor.position, cursor.confirmed_in) = (page.position, Some(generation));
+        self.page.extend(page.events.into_iter().map(EncodedEvent::from));
+        Ok(Progress::Advanced)
+    }
+}
+
+/// The names of a type's public events. `None` if it has none, or isn't deployed.
+pub fn public_events(service: &dyn Service, entity_type: &EntityType) -> Option<BTreeSet<String>> {
+    let types = service.types();
+    let deployed = types.iter().find(|one| one.manifest.entity_type == *entity_type)?;
+    Some(deployed.manifest.public_events.clone()).filter(|names| !names.is_empty())
+}
+
+pub fn no_public_events(name: &str) -> Problem {
+    let name: String = name.chars().take(80).collect();
+    let detail = format!("{name:?} is no deployed type with `public-events` in its entity.toml");
+    Problem::new(StatusCode::NOT_FOUND, "no-public-events", detail)
+}
+
+fn position_lost() -> Problem {
+    let detail = "events that this client has read were lost with a quorum; start again without Last-Event-ID";
+    Problem::new(StatusCode::GONE, "position-lost", detail)
+}

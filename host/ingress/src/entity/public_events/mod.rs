@@ -1,0 +1,152 @@
+//! The public events of a type, at `/events/{type}`: server-sent events that contain CloudEvents.
+//!
+//! The id of a server-sent event has the client's position in each partition. A client that connects again sends it
+//! in the header `Last-Event-ID`, and continues behind that event, on any node.
+
+mod follower;
+mod recent_events;
+
+use std::{ops::RangeInclusive, sync::Arc};
+
+use futures::{StreamExt, future, stream};
+use http::{Method, Request, Response, StatusCode};
+use stead_api::{CallError, Service};
+use stead_model::{EntityType, FeedPosition, PartitionId};
+
+pub use self::recent_events::RecentEventsByType;
+use self::{
+    follower::{Follower, Positions, no_public_events, public_events},
+    recent_events::query,
+};
+use super::{Ingress, ingress_body::IngressBody, target};
+use crate::{
+    problem::Problem,
+    query_pairs,
+    server_sent_events::{self, ServerSentEvent},
+    service_errors,
+};
+
+/// The prefix of the paths.
+const PREFIX: &str = "/events/";
+/// The most clients that follow events on a node.
+pub const FOLLOWERS_MAX: usize = 2_048;
+
+/// The type that a path names. `None` if it is another path.
+pub fn type_in_path(path: &str) -> Option<&str> {
+    path.strip_prefix(PREFIX)
+}
+
+/// Sends the events of a type until the client leaves.
+pub async fn follow<B>(
+    ingress: &Ingress,
+    request: &Request<B>,
+    entity_type: &str,
+) -> Result<Response<IngressBody>, Problem> {
+    if request.method() != Method::GET {
+        let detail = "events are followed with GET";
+        return Err(
+            Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", detail).allow("GET")
+        );
+    }
+    let service = &ingress.service;
+    service.check_types_synced().map_err(|error| service_errors::call_problem(error, &[]))?;
+    let name = target::decode("the type", entity_type)?;
+    let entity_type =
+        name.parse().ok().filter(|entity_type| public_events(&**service, entity_type).is_some());
+    let entity_type: EntityType = entity_type.ok_or_else(|| no_public_events(&name))?;
+    let permit = Arc::clone(&ingress.event_followers).try_acquire_owned().map_err(|_| {
+        let detail = "too many clients follow events on this node";
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-followers", detail)
+            .retry_after_ms(1_000)
+    })?;
+    let positions = start(&**service, &entity_type, request).await?;
+    let recent = ingress.recent_events.subscribe(service, &entity_type);
+    let follower = Follower::new(Arc::clone(service), entity_type, recent, positions);
+    // Otherwise, a client that is disconnected before the first event would miss it.
+    let first = ServerSentEvent { id: Some(follower.id()), data: None };
+    let rest = stream::unfold(follower, |mut follower| async {
+        Some((follower.next_event().await, follower))
+    });
+    let events = stream::once(future::ready(Ok(first))).chain(rest).map(move |event| {
+        // Held until the client leaves.
+        let _ = &permit;
+        event
+    });
+    let response = server_sent_events::response(Box::pin(events), ingress.phase.clone());
+    Ok(response.map(IngressBody::Streamed))
+}
+
+/// Where a request starts reading.
+async fn start<B>(
+    service: &dyn Service,
+    entity_type: &EntityType,
+    request: &Request<B>,
+) -> Result<Positions, Problem> {
+    let malformed = |detail: String| Problem::bad_request("malformed-argument", detail);
+    let (mut after, mut partitions) = (None, 0..=service.node_status().partitions - 1);
+    let mut is_live = false;
+    for (name, value) in query_pairs::parse(request.uri().query().unwrap_or_default())? {
+        match (&*name, &*value) {
+            ("after", _) => after = Some(value),
+            ("start", "now") => is_live = true,
+            ("start", "first") => is_live = false,
+            ("partitions", _) => {
+                partitions = parse_range(&value, *partitions.end()).ok_or_else(|| {
+                    malformed(format!("partitions: expected a range within 0-{}", partitions.end()))
+                })?;
+            }
+            _ => {
+                let known = "after=POSITION, start=first, start=now and partitions=0-31";
+                return Err(malformed(format!("{name}={value} is unknown; known are {known}")));
+            }
+        }
+    }
+    // A client that connects again repeats the URL, so the header is more recent.
+    if let Some(last) = request.headers().get("last-event-id").filter(|last| !last.is_empty()) {
+        after = Some(last.to_str().unwrap_or("?").to_owned());
+    }
+    let partitions = partitions.map(PartitionId);
+    if let Some(after) = after {
+        let positions = parse_positions(&after).filter(|known| known.len() == partitions.len());
+        let positions = positions.ok_or_else(|| {
+            malformed("Last-Event-ID is not the id of an event of these partitions".into())
+        })?;
+        return Ok(partitions.zip(positions).collect());
+    }
+    if !is_live {
+        return Ok(partitions.map(|partition| (partition, FeedPosition::default())).collect());
+    }
+    let ends = partitions.map(async |partition| {
+        let end = query(partition, FeedPosition::END, entity_type);
+        let page = service.feed(end).await?.unwrap_or_default();
+        Ok((partition, page.position))
+    });
+    let ends = future::join_all(ends).await.into_iter().collect::<Result<_, CallError>>();
+    ends.map_err(|error| service_errors::call_problem(error, &[]))
+}
+
+/// Parses `FIRST-LAST`.
+fn parse_range(text: &str, last: u16) -> Option<RangeInclusive<u16>> {
+    let (from, to) = text.split_once('-')?;
+    let range: RangeInclusive<u16> = from.parse().ok()?..=to.parse().ok()?;
+    (!range.is_empty() && *range.end() <= last).then_some(range)
+}
+
+fn parse_positions(text: &str) -> Option<Vec<FeedPosition>> {
+    text.split('.')
+        .map(|position| position.parse().ok().filter(|position| *position != FeedPosition::END))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn range_is_within_the_partitions() {
+        assert_eq!(parse_range("0-31", 63), Some(0..=31));
+        for text in ["", "7", "-7", "7-", "8-7", "0-64", "a-b"] {
+            assert_eq!(parse_range(text, 63), None, "{text:?}");
+        }
+    }
+}

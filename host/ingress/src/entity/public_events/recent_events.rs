@@ -1,0 +1,212 @@
+//! The latest events of the types that clients follow. A node reads and encodes each event once for all its clients.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::future::join_all;
+use stead_api::{FeedEvent, FeedQuery, Service};
+use stead_model::{EntityType, Event, FeedPosition, PartitionId, RecordedEvent};
+use tokio::{sync::watch, time::sleep};
+
+/// The most events that are read at once, and about the most bytes.
+const PAGE_EVENTS_MAX: usize = 256;
+const PAGE_BYTES_MAX: u64 = 128 << 10;
+/// The most bytes of events in the buffer of a partition. A client that is further behind reads the feed itself.
+const BUFFER_BYTES_MAX: usize = 512 << 10;
+/// How long a partition may have no events until it is asked again.
+const WAIT_MS: u64 = 10_000;
+/// The delay after a short page, so that many events cost few reads.
+const READ_DELAY: Duration = Duration::from_millis(10);
+/// The delay after a failed read.
+pub const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// The latest events of one type.
+pub type RecentEvents = BTreeMap<PartitionId, EventBuffer>;
+
+/// The types that have followers. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct RecentEventsByType(Arc<Mutex<BTreeMap<EntityType, watch::Sender<RecentEvents>>>>);
+
+/// The latest events of a type in one partition.
+#[derive(Default)]
+pub struct EventBuffer {
+    /// Whether the last read of the feed has succeeded.
+    pub is_available: bool,
+    /// Increases when the buffer starts again, because its events were lost with a quorum.
+    pub generation: u64,
+    /// No event after this position is missing.
+    start: FeedPosition,
+    events: VecDeque<EncodedEvent>,
+    bytes: usize,
+}
+
+/// An event as clients get it. Cheap to clone.
+#[derive(Clone)]
+pub struct EncodedEvent {
+    pub position: FeedPosition,
+    pub name: Arc<str>,
+    pub cloud_event: Bytes,
+}
+
+impl RecentEventsByType {
+    /// Follows a type. Its feeds are read until the last receiver is dropped.
+    pub fn subscribe(
+        &self,
+        service: &Arc<dyn Service>,
+        entity_type: &EntityType,
+    ) -> watch::Receiver<RecentEvents> {
+        let mut types = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(sender) = types.get(entity_type) {
+            return sender.subscribe();
+        }
+        let (sender, receiver) = watch::channel(RecentEvents::new());
+        types.insert(entity_type.clone(), sender.clone());
+        tokio::spawn(self.clone().run(Arc::clone(service), entity_type.clone(), sender));
+        receiver
+    }
+
+    async fn run(
+        self,
+        service: Arc<dyn Service>,
+        entity_type: EntityType,
+        sender: watch::Sender<RecentEvents>,
+    ) {
+        let partitions = (0..service.node_status().partitions).map(PartitionId);
+        let readers = partitions.map(|id| fill_buffer(&*service, id, &entity_type, &sender));
+        tokio::select! {
+            _ = join_all(readers) => {}
+            () = self.remove_when_unused(&entity_type, &sender) => {}
+        }
+    }
+
+    async fn remove_when_unused(
+        &self,
+        entity_type: &EntityType,
+        sender: &watch::Sender<RecentEvents>,
+    ) {
+        loop {
+            sender.closed().await;
+            // Abandoned reads keep waiting on other nodes. Clients that reconnect quickly must not multiply them.
+            sleep(Duration::from_secs(1)).await;
+            let mut types = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            if sender.is_closed() {
+                types.remove(entity_type);
+                return;
+            }
+        }
+    }
+}
+
+async fn fill_buffer(
+    service: &dyn Service,
+    partition: PartitionId,
+    entity_type: &EntityType,
+    sender: &watch::Sender<RecentEvents>,
+) {
+    let (mut after, mut wait_ms) = (FeedPosition::END, 0);
+    loop {
+        let read =
+            service.feed(FeedQuery { wait_ms, ..query(partition, after, entity_type) }).await;
+        let Ok(Some(page)) = read else {
+            sender.send_modify(|all| all.entry(partition).or_default().is_available = false);
+            if matches!(read, Ok(None)) {
+                after = FeedPosition::END;
+            }
+            wait_ms = 0;
+            sleep(RETRY_DELAY).await;
+            continue;
+        };
+        let events: Vec<_> = page.events.into_iter().map(EncodedEvent::from).collect();
+        let is_short = events.len() < PAGE_EVENTS_MAX;
+        sender.send_modify(|all| {
+            let buffer = all.entry(partition).or_default();
+            if after == FeedPosition::END {
+                // The buffer starts behind this page.
+                *buffer = EventBuffer {
+                    generation: buffer.generation + 1,
+                    start: page.position,
+                    ..EventBuffer::default()
+                };
+            } else {
+                buffer.extend(events);
+            }
+            buffer.is_available = true;
+        });
+        (after, wait_ms) = (page.position, WAIT_MS);
+        if is_short {
+            sleep(READ_DELAY).await;
+        }
+    }
+}
+
+/// Selects a page of the stored events of a type.
+pub fn query(partition: PartitionId, after: FeedPosition, entity_type: &EntityType) -> FeedQuery {
+    FeedQuery {
+        partition,
+        after,
+        types: [entity_type.clone()].into(),
+        count_max: PAGE_EVENTS_MAX as u64,
+        bytes_max: PAGE_BYTES_MAX,
+        wait_ms: 0,
+        needs_read_index: false,
+    }
+}
+
+impl EventBuffer {
+    /// A page of the events after a position. `None` if the buffer starts later.
+    pub fn after(&self, position: FeedPosition) -> Option<impl Iterator<Item = EncodedEvent>> {
+        let first = self.events.partition_point(|event| event.position <= position);
+        (position >= self.start).then(|| self.events.range(first..).take(PAGE_EVENTS_MAX).cloned())
+    }
+
+    fn extend(&mut self, events: Vec<EncodedEvent>) {
+        self.bytes += events.iter().map(|event| event.cloud_event.len()).sum::<usize>();
+        self.events.extend(events);
+        // The newest event stays, however large. Otherwise each client would read a copy of it.
+        while self.bytes > BUFFER_BYTES_MAX
+            && self.events.len() > 1
+            && let Some(oldest) = self.events.pop_front()
+        {
+            self.bytes -= oldest.cloud_event.len();
+            self.start = oldest.position;
+        }
+    }
+}
+
+impl From<FeedEvent> for EncodedEvent {
+    fn from(FeedEvent { position, address, event }: FeedEvent) -> Self {
+        let name = event.name.as_str().into();
+        let recorded = RecordedEvent {
+            from: address,
+            sequence: event.sequence,
+            at: event.recorded_at,
+            event: Event { name: event.name, body: event.body },
+        };
+        let json: Box<str> = recorded.to_cloud_event().into();
+        Self { position, name, cloud_event: String::from(json).into() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn buffer_serves_no_position_before_its_start() {
+        let position = |number| FeedPosition { number, ..FeedPosition::default() };
+        let cloud_event = Bytes::from(vec![0; BUFFER_BYTES_MAX / 3]);
+        let event = |number| EncodedEvent {
+            position: position(number),
+            name: "a".into(),
+            cloud_event: cloud_event.clone(),
+        };
+        let mut buffer = EventBuffer::default();
+        buffer.extend((1..=5).map(event).collect());
+        let counts = [1, 2, 4, 6].map(|number| buffer.after(position(number)).map(Iterator::count));
+        assert_eq!(counts, [None, Some(3), Some(1), Some(0)]);
+    }
+}
