@@ -25,6 +25,8 @@ pub enum OutgoingRequest {
 pub enum Receiver {
     /// An entity.
     Entity(Address),
+    /// An entity that gets events through a subscription. They don't delay other messages to the entity.
+    Subscriber(SubscriptionId, Address),
     /// The host and port of a service.
     Host(Box<str>),
     /// A webhook, which gets the events of an entity in order.

@@ -69,6 +69,8 @@ pub struct Command {
     pub trace: Option<TraceContext>,
     /// The client doesn't wait for the result: the command is recorded now, and handled later.
     pub is_deferred: bool,
+    /// A subscription sends it for an event. Unlike other messages, it is subject to back-pressure.
+    pub is_event: bool,
 }
 
 /// Who sent a command.

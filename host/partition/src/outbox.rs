@@ -22,7 +22,8 @@
 //! response, then the response becomes the dead letter: so a retry never repeats the message. If an event of a
 //! subscription becomes a dead letter, the store parks the later events of its queue, and the outbox forgets them.
 //!
-//! **Back-pressure.** If many messages are pending, commands of callers are refused. Messages are
+//! **Back-pressure.** If many messages are pending, commands of callers and subscriptions are refused.
+//! Messages of entities are
 //! always accepted: otherwise two entities that send to each other could block each other. Effects that
 //! don't fit in memory are read from the store later.
 
@@ -122,8 +123,8 @@ pub struct DeadLetter {
     pub response: Option<Effect>,
     /// The sender and the receiver.
     pair: (Address, Receiver),
-    /// Set if the message is an event of a subscription.
-    subscription: Option<SubscriptionId>,
+    /// Whether the message is an event of a subscription.
+    is_event: bool,
 }
 
 /// A message or an HTTP request that isn't completed.
@@ -149,9 +150,7 @@ struct PendingRequest {
 
 impl PendingRequest {
     fn is_in_queue_of(&self, other: &Self) -> bool {
-        self.subscription == other.subscription
-            && self.from == other.from
-            && self.receiver() == other.receiver()
+        self.from == other.from && self.receiver() == other.receiver()
     }
 
     fn receiver(&self) -> Receiver {
@@ -163,6 +162,9 @@ impl PendingRequest {
 fn receiver_of(request: &OutgoingRequest, subscription: Option<&SubscriptionId>) -> Receiver {
     match (request, subscription) {
         (OutgoingRequest::Http(_), Some(webhook)) => Receiver::Webhook(webhook.clone()),
+        (OutgoingRequest::Message(message), Some(id)) => {
+            Receiver::Subscriber(id.clone(), message.to.clone())
+        }
         _ => request.receiver(),
     }
 }
@@ -192,6 +194,7 @@ pub struct Outbox {
     partition: PartitionId,
     partitions: PartitionCount,
     limits: OutboxLimits,
+    subscription_limits: OutboxLimits,
     planted_bug: Option<PlantedBug>,
     messages: BTreeMap<EffectId, PendingRequest>,
     /// The messages from one entity to one receiver, oldest first. Only the first is sent.
@@ -223,6 +226,10 @@ impl Outbox {
             partition: config.partition,
             partitions: config.partitions,
             limits: config.outbox,
+            subscription_limits: OutboxLimits {
+                effects_max: SUBSCRIPTION_MESSAGES_MAX,
+                bytes_max: SUBSCRIPTION_BYTES_MAX,
+            },
             planted_bug: config.planted_bug.filter(|bug| config.has_bug(*bug)),
             messages: BTreeMap::new(),
             pairs: HashMap::new(),
@@ -289,6 +296,30 @@ impl Outbox {
         self.senders.get(sender).is_some_and(|own| *own >= own_max)
     }
 
+    /// Whether an entity gets no events of subscriptions, because it has too many pending messages. That happens long
+    /// before callers are refused, so a slow stage of a pipeline delays only the stages before it.
+    pub fn refuses_events(&self, subscriber: &Address) -> bool {
+        let OutboxLimits { effects_max, bytes_max } = self.limits;
+        let is_filling = self.messages.len() > effects_max / 4 || self.bytes > bytes_max / 4;
+        let own_max = if is_filling { 1 } else { effects_max.div_ceil(64) };
+        self.is_full() || self.senders.get(subscriber).is_some_and(|own| *own >= own_max)
+    }
+
+    /// Divides the space for subscriptions equally among so many, so that stalled subscriptions leave space for the others.
+    pub fn set_subscription_count(&mut self, count: usize) {
+        // A subscription that is almost at its limit reads as much again. So all use twice an eighth of the outbox.
+        let share = |total: usize| (total / 8 / count.max(1)).max(1);
+        self.subscription_limits = OutboxLimits {
+            effects_max: share(self.limits.effects_max).min(SUBSCRIPTION_MESSAGES_MAX),
+            bytes_max: share(self.limits.bytes_max).min(SUBSCRIPTION_BYTES_MAX),
+        };
+    }
+
+    /// The limits of each subscription.
+    pub fn subscription_limits(&self) -> OutboxLimits {
+        self.subscription_limits
+    }
+
     /// Whether a subscription may add messages. Together, subscriptions use about a quarter of the outbox at most, so
     /// that they don't cause the refusal of commands. One without messages may add some until the outbox is half
     /// full: the others may wait for receivers that are down.
@@ -299,8 +330,8 @@ impl Outbox {
             self.subscriptions.values().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
         self.backlog.is_empty()
             && self.backlog.blocked_queues(subscription) < BLOCKED_QUEUES_MAX
-            && own.0 < SUBSCRIPTION_MESSAGES_MAX
-            && own.1 < SUBSCRIPTION_BYTES_MAX
+            && own.0 < self.subscription_limits.effects_max
+            && own.1 < self.subscription_limits.bytes_max
             && (all.0 < effects_max / 4 && all.1 < bytes_max / 4
                 || own.0 == 0 && !self.is_half_full())
     }
@@ -362,7 +393,9 @@ impl Outbox {
     /// The partition of a receiver, if it is an entity.
     fn partition_of(&self, receiver: &Receiver) -> Option<PartitionId> {
         match receiver {
-            Receiver::Entity(address) => Some(self.partitions.partition_of(address)),
+            Receiver::Entity(address) | Receiver::Subscriber(_, address) => {
+                Some(self.partitions.partition_of(address))
+            }
             Receiver::Host(_) | Receiver::Webhook(_) | Receiver::ConsumerGroup(_) => None,
         }
     }
@@ -417,11 +450,10 @@ impl Outbox {
         Some(match (&pending.response, pending.receiver()) {
             (Some(_), _) => SendQueueId::Partition(self.partition),
             (None, Receiver::Entity(to)) => {
-                let partition = self.partitions.partition_of(&to);
-                match &pending.subscription {
-                    Some(id) => SendQueueId::Subscription(id.clone(), partition),
-                    None => SendQueueId::Partition(partition),
-                }
+                SendQueueId::Partition(self.partitions.partition_of(&to))
+            }
+            (None, Receiver::Subscriber(id, to)) => {
+                SendQueueId::Subscription(id, self.partitions.partition_of(&to))
             }
             (None, Receiver::Host(host)) => SendQueueId::Host(host),
             (None, Receiver::Webhook(id)) => SendQueueId::Webhook(id),
@@ -511,6 +543,7 @@ impl Outbox {
             sender,
             trace: Some(trace),
             is_deferred: false,
+            is_event: pending.subscription.is_some(),
         })))
     }
 
@@ -622,7 +655,7 @@ impl Outbox {
             reason: reason.into(),
             response,
             pair,
-            subscription: pending.subscription.clone(),
+            is_event: pending.subscription.is_some(),
         };
         self.complete(id, Some(dead_letter), deferred, now);
     }
@@ -683,10 +716,7 @@ impl Outbox {
     fn forget_parked(&mut self, letter: &DeadLetter, index: LogIndex) {
         self.backlog.queue_blocked(index);
         let Some(queue) = self.pairs.get_mut(&letter.pair) else { return };
-        let is_parked = |id: &EffectId| {
-            let pending = self.messages.get(id).filter(|_| id.entry.index <= index);
-            pending.is_some_and(|pending| pending.subscription == letter.subscription)
-        };
+        let is_parked = |id: &EffectId| id.entry.index <= index && self.messages.contains_key(id);
         let (parked, others) = queue.drain(..).partition(is_parked);
         *queue = others;
         let receiver = self.partition_of(&letter.pair.1);
@@ -738,9 +768,7 @@ impl Outbox {
                 self.backlog.read_later(index);
             }
             if let Some(letter) = &effect.dead_letter {
-                if letter.subscription.is_some()
-                    && self.planted_bug != Some(PlantedBug::ParkedEventsSent)
-                {
+                if letter.is_event && self.planted_bug != Some(PlantedBug::ParkedEventsSent) {
                     self.forget_parked(letter, index);
                 }
                 self.start_next(&letter.pair, self.now);

@@ -251,6 +251,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             return Some(Response::Unavailable((context.unavailable_reason)()));
         };
         match request {
+            EntityRequest::Command(command) if command.is_event => {
+                leadership.outbox.refuses_events(&command.address).then_some(Response::MailboxFull)
+            }
             // Entities that send to each other could otherwise block each other.
             EntityRequest::Command(command) if !command.request_id.is_for_effect() => {
                 leadership.outbox.refuses(&command.address).then_some(Response::MailboxFull)
@@ -306,6 +309,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         if self.is_draining {
             return;
         }
+        outbox.set_subscription_count(subscriptions.count());
         if let Err(fault) = subscriptions.read(context.store, applied, outbox) {
             // The store has failed for good, so another node will lead the partition.
             tracing::debug!(%fault, "the events of a partition can't be read");

@@ -101,6 +101,11 @@ impl Subscriptions {
         }
     }
 
+    /// The number of deployed subscriptions.
+    pub fn count(&self) -> usize {
+        self.readers.iter().filter(|reader| reader.consumer.is_some()).count()
+    }
+
     /// Whether a log entry has events that subscriptions wait for.
     pub fn wait_for_events_of(&self, items: &[Item]) -> bool {
         if self.readers.is_empty() {
@@ -151,7 +156,12 @@ impl Subscriptions {
             let page: &FeedPage = match pages.entry((position, source.clone())) {
                 Entry::Occupied(page) => page.into_mut(),
                 Entry::Vacant(page) => {
-                    page.insert(store.feed(position, source, READ_EVENTS_MAX, READ_BYTES_MAX)?)
+                    let limits = outbox.subscription_limits();
+                    let (count_max, bytes_max) = (
+                        limits.effects_max.min(READ_EVENTS_MAX),
+                        limits.bytes_max.min(READ_BYTES_MAX),
+                    );
+                    page.insert(store.feed(position, source, count_max, bytes_max)?)
                 }
             };
             let caused = page.events.iter().filter_map(|event| {
@@ -302,6 +312,14 @@ mod tests {
         outbox
     }
 
+    fn add_effects(outbox: &mut Outbox, batch: u64, items: &[Item]) {
+        for effect in crate::processor::effects_of(items) {
+            let entry = EntryId { term: Term(1), index: LogIndex(2_000 + batch) };
+            let id = stead_model::EffectId { entry, ..effect.id };
+            outbox.add(crate::PendingEffect { id, ..effect });
+        }
+    }
+
     /// What the next log entry records: the position and the senders.
     fn recorded(subscriptions: &mut Subscriptions) -> Vec<(FeedPosition, Vec<String>)> {
         let items =
@@ -368,11 +386,7 @@ mod tests {
             }
             subscriptions.read(&store, LogIndex(2_000), &outbox).expect("readable");
             assert!(!subscriptions.must_record(), "one batch after the other");
-            for effect in crate::processor::effects_of(&items) {
-                let entry = EntryId { term: Term(1), index: LogIndex(2_000 + batch) };
-                let id = stead_model::EffectId { entry, ..effect.id };
-                outbox.add(crate::PendingEffect { id, ..effect });
-            }
+            add_effects(&mut outbox, batch, &items);
             subscriptions.recorded(BatchNumber(batch), &outbox);
             assert_eq!(subscriptions.needs_turn(), outbox.len() < 256);
         }
@@ -412,6 +426,25 @@ mod tests {
         assert_eq!([sent_in(0, 0), sent_in(1, 2), sent_in(1, 2)], [3, 2, 0]);
         add_order(&store, 4);
         assert_eq!([sent_in(0, 0), sent_in(1, 2)], [0, 1], "outdated controls read nothing");
+    }
+
+    #[test]
+    fn many_stalled_subscriptions_leave_space_for_others() {
+        let (store, mut outbox) = (MemoryStore::default(), empty_outbox());
+        let (mut subscriptions, mut manifest) = (Subscriptions::default(), manifest("placed"));
+        let declared = manifest.subscriptions.remove("orders").expect("declared");
+        manifest.subscriptions =
+            (0..100).map(|nth| (format!("s{nth}"), declared.clone())).collect();
+        subscriptions.deploy(&manifest, &[].into());
+        outbox.set_subscription_count(subscriptions.count());
+        (1..=500).for_each(|index| add_order(&store, index));
+        for batch in 1..=30 {
+            subscriptions.read(&store, LogIndex(500), &outbox).expect("readable");
+            add_effects(&mut outbox, batch, &subscriptions.take_unrecorded(BatchNumber(batch)));
+            subscriptions.recorded(BatchNumber(batch), &outbox);
+        }
+        assert_eq!(outbox.len(), 2_000);
+        assert!(outbox.accepts_events_of(&"customer/other".into()));
     }
 
     /// The reader was ready for ever, and so the partition never idle.

@@ -184,6 +184,7 @@ fn command(timer: &DueTimer) -> Command {
         sender: Sender::Timer(timer.id.name.clone()),
         trace: timer.trace,
         is_deferred: false,
+        is_event: false,
     }
 }
 

@@ -245,6 +245,7 @@ fn activate(engine: &mut Engine<EmptyGuests, ()>, count: u64) {
             sender: Sender::Client,
             trace: None,
             is_deferred: false,
+            is_event: false,
         });
         let envelope = RequestEnvelope { request, deadline: TimestampMs(u64::MAX), caller: () };
         run(engine, |engine, cx| engine.step(Input::Request(envelope), cx));

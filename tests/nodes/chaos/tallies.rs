@@ -1,5 +1,5 @@
-//! Meters record many events under a few keys. A subscription and a view count them by key, each on its own. Both must
-//! have the numbers that the callers have recorded.
+//! Meters record many events under a few keys. A subscription and a view count them by key, each on its own. A processor
+//! publishes each to a topic. All three must have the numbers that the callers have recorded.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +14,7 @@ use std::{
 use http::Method;
 use serde_json::{Value, json};
 use stead_guest_builder::guest;
-use stead_model::Random;
+use stead_model::{Random, topic};
 use stead_tests::{client::Client, cluster::Cluster, node::Node};
 use tokio::task::JoinHandle;
 
@@ -25,7 +25,7 @@ const CALLERS: u64 = 4;
 const EVENTS: u64 = 25;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How long the subscription and the view may take to count the last events.
+/// How long the counts may stay the same while events are missing.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 
 const VIEW: &str = "create table tallies (tally text primary key, count integer not null);
@@ -56,6 +56,9 @@ impl Tallies {
         let events = json!({"type": "meter", "key": "serial", "events": {"recorded": "record"}});
         let manifest = json!({"type": "tally", "subscriptions": {"meters": events}});
         node.deploy(&guest, &manifest).await;
+        node.deploy_bytes(topic::COMPONENT, &json!({"type": "serials"})).await;
+        let events = json!({"type": "meter", "key": "serial", "events": {"recorded": "publish"}});
+        node.deploy(&guest, &json!({"type": "relay", "subscriptions": {"meters": events}})).await;
         let sent =
             node.client.send(Method::PUT, node.admin, "/views/tallies", &[], VIEW.to_owned());
         let response = sent.await.expect("a response");
@@ -90,6 +93,8 @@ impl Tallies {
         }
         let counted = async || subscription_counts(cluster.node(0), expected.keys()).await;
         differences.extend(compare("the subscription", &expected, counted).await);
+        let counted = async || Some(topic_counts(cluster.node(0), expected.keys()).await);
+        differences.extend(compare("the processor's topic", &expected, counted).await);
         for (number, node) in cluster.running().enumerate() {
             let counted = async || view_counts(node).await;
             differences
@@ -137,11 +142,15 @@ async fn compare(
     expected: &Counts,
     counted: impl AsyncFn() -> Option<Counts>,
 ) -> Option<String> {
-    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    let (mut deadline, mut highest) = (Instant::now() + CATCH_UP_TIMEOUT, 0);
     loop {
         let found = counted().await;
         if found.as_ref() == Some(expected) {
             return None;
+        }
+        let total: u64 = found.iter().flat_map(Counts::values).sum();
+        if total > highest && total < expected.values().sum() {
+            (deadline, highest) = (Instant::now() + CATCH_UP_TIMEOUT, total);
         }
         if Instant::now() >= deadline {
             return Some(format!("{what} has {found:?}, not {expected:?}"));
@@ -158,6 +167,15 @@ async fn subscription_counts(node: &Node, keys: impl Iterator<Item = &String>) -
         counts.insert(key.clone(), count);
     }
     Some(counts)
+}
+
+async fn topic_counts(node: &Node, keys: impl Iterator<Item = &String>) -> Counts {
+    let mut counts = Counts::new();
+    for key in keys {
+        let status = node.admin_get(&format!("/entities/serials/{key}")).await.json();
+        counts.insert(key.clone(), status["last-sequence"].as_u64().unwrap_or_default());
+    }
+    counts
 }
 
 async fn view_counts(node: &Node) -> Option<Counts> {

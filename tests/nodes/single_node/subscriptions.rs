@@ -90,3 +90,19 @@ async fn rejected_event_parks_later_ones_until_it_is_retried() {
     record(&node, "recorder/1", "fg").await;
     wait_for_serials(&node, "copy/1", &format!("a-a{later}efg")).await;
 }
+
+/// A processor got events however many of its own messages were pending. They filled the outbox, and callers got 429.
+#[tokio::test(flavor = "multi_thread")]
+async fn processor_with_a_stalled_output_gets_no_more_events() {
+    let fixture = Fixture::new();
+    let node = fixture.start(&[FEW_PARTITIONS]).await;
+    recorder::deploy(&node, json!({})).await;
+    // The topic doesn't exist, so each publication fails for many seconds.
+    deploy_copy(&node, "publish").await;
+    ok_json(&node.call("recorder/1", "record-many", &json!({"serial": "a", "times": 1_000})).await);
+    let has_failed =
+        async || node.admin_get_json("/dead-letters").await["dead-letters"] != json!([]);
+    node.wait_until("the first publication has failed", has_failed).await;
+    let pending = node.status().await.pending_messages;
+    assert!(pending < 800, "{pending} messages are pending");
+}

@@ -437,6 +437,7 @@ async fn call(node: &Node, operation: Operation, timeout: Duration) -> Response 
         sender: Sender::Client,
         trace: None,
         is_deferred: false,
+        is_event: false,
     };
     let reply = node.core.command(command, deadline).await?;
     Ok(match is_recorded {

@@ -47,6 +47,7 @@ fn call(
         sender: Sender::Client,
         trace: None,
         is_deferred: false,
+        is_event: false,
     };
     let (sender, mut response) = oneshot::channel();
     let machine = world.machines.get(via).expect("a machine");

@@ -96,6 +96,7 @@ fn command() -> Command {
         sender: Sender::Client,
         trace: None,
         is_deferred: false,
+        is_event: false,
     }
 }
 

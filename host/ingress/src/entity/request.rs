@@ -95,6 +95,7 @@ pub async fn handle(
                 sender: Sender::Client,
                 trace,
                 is_deferred,
+                is_event: false,
             };
             call_command(ingress, &table, operation, command, deadline).await
         }

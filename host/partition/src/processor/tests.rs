@@ -52,6 +52,7 @@ fn command(caller: &'static str) -> Inputs<Code, &'static str> {
         sender: Sender::Client,
         trace: None,
         is_deferred: false,
+        is_event: false,
     };
     request(caller, EntityRequest::Command(command))
 }

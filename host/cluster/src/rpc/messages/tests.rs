@@ -30,6 +30,7 @@ fn requests() -> Vec<Request> {
                 is_sampled: true,
             }),
             is_deferred: true,
+            is_event: false,
         }),
         Request::Query(Query { address: address(), name: "n".into(), body: Bytes::new() }),
         Request::Events { address: address(), from: 1, to: 300, count_max: 7 },

@@ -218,6 +218,7 @@ impl Harness {
             sender: Sender::Client,
             trace: None,
             is_deferred: false,
+            is_event: false,
         }))
     }
 
