@@ -125,6 +125,11 @@
 //! [`Context::cancel_timer`] cancels it. Like messages, timers survive failures, and each command takes
 //! effect once.
 //!
+//! # Stream processing
+//!
+//! An entity can subscribe to the events of other types in its `entity.toml`. [`Context::publish`] publishes results to
+//! a topic, and [`window`] aggregates values by time.
+//!
 //! # Workflows
 //!
 //! [`workflow`] runs processes of several steps: messages, HTTP requests and waiting times. If a step fails, the
@@ -241,6 +246,7 @@ mod sender;
 #[cfg(not(target_arch = "wasm32"))]
 pub mod test;
 mod timer;
+pub mod window;
 pub mod workflow;
 
 pub use context::{After, Context, Deletion, QueryContext};
