@@ -69,6 +69,10 @@ if [ "${STEAD_NO_NAMESPACES:-0}" != 1 ] && ! has ip nft dnsmasq; then
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
         iproute2 nftables dnsmasq-base
 fi
+if ! has curl jq; then # The guides use them.
+    apt-get update -qq
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends curl jq
+fi
 start manifests 0 manifests
 start guest-tools 0 guest_tools
 

@@ -12,6 +12,7 @@ mod event_retention;
 mod event_stream;
 mod faulty_guest;
 mod fixture;
+mod guides;
 mod http_api;
 mod http_requests;
 mod languages;
