@@ -1,15 +1,8 @@
 //! Direct I/O: writes that bypass the operating system's page cache.
 
-use std::{
-    fs::{File, OpenOptions},
-    io,
-    os::{
-        fd::AsRawFd,
-        unix::fs::{FileExt, OpenOptionsExt},
-    },
-};
+use std::{fs::File, io, os::unix::fs::FileExt};
 
-use rustix::{fs::OFlags, io::Errno};
+use rustix::io::Errno;
 
 use super::SECTOR_BYTES;
 
@@ -60,10 +53,21 @@ impl DirectWriter {
 
 /// Opens a file again for direct I/O, even if it was renamed. The flag can't be set on the existing
 /// descriptor, because that would change its reads, too.
+#[cfg(target_os = "linux")]
 fn reopen(file: &File) -> io::Result<File> {
-    let flags = i32::try_from(OFlags::DIRECT.bits()).map_err(io::Error::other)?;
+    use std::{
+        fs::OpenOptions,
+        os::{fd::AsRawFd, unix::fs::OpenOptionsExt},
+    };
+
+    let flags = i32::try_from(rustix::fs::OFlags::DIRECT.bits()).map_err(io::Error::other)?;
     let path = format!("/proc/self/fd/{}", file.as_raw_fd());
     OpenOptions::new().write(true).custom_flags(flags).open(path)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn reopen(_: &File) -> io::Result<File> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Copies bytes to an aligned place in a buffer.
