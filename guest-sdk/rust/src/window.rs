@@ -56,7 +56,7 @@ impl Windowing {
         Self { size_ms, slide_ms, lateness_ms: 0 }.allowed_lateness_ms(0)
     }
 
-    /// Keeps windows open for so long after their end.
+    /// Keeps windows open for `lateness_ms` after their end.
     ///
     /// # Panics
     /// If more than [`OPEN_WINDOWS_MAX`] windows could be open.

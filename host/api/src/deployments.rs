@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use stead_model::{
-    ComponentHash, Description, EntityType, EventConsumer, Manifest, SubscriptionControls,
+    ComponentHash, DeployedSubscription, Description, EntityType, Manifest, SubscriptionControls,
     SubscriptionId, TimestampMs, TypeVersion, topic,
 };
 
@@ -36,8 +36,8 @@ impl DeployedType {
 
     /// The type's subscriptions of all kinds.
     #[must_use]
-    pub fn event_consumers(&self) -> Vec<EventConsumer> {
-        self.manifest.event_consumers(&self.subscription_controls)
+    pub fn deployed_subscriptions(&self) -> Vec<DeployedSubscription> {
+        self.manifest.deployed_subscriptions(&self.subscription_controls)
     }
 
     /// Whether an operator has paused a subscription of this type.

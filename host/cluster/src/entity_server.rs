@@ -110,7 +110,7 @@ impl<G: ActorGuests> EntityServer<G> {
         types: &[Arc<DeployedType>],
     ) -> Result<Vec<SubscriptionStatus>, CallError> {
         let subscriptions: Vec<_> =
-            types.iter().flat_map(|deployed| deployed.event_consumers()).collect();
+            types.iter().flat_map(|deployed| deployed.deployed_subscriptions()).collect();
         if subscriptions.is_empty() {
             return Ok(Vec::new());
         }

@@ -51,7 +51,7 @@ impl RecordedEvent {
     pub fn to_cloud_event(&self) -> Box<RawValue> {
         let Self { from: Address { entity_type, id }, sequence, at, event } = self;
         let json = serde_json::from_slice::<&RawValue>(&event.body).ok();
-        // Between the tokens of JSON, a line break can be replaced. In texts, there is none.
+        // JSON strings contain no raw line breaks, so only white space is replaced.
         let line = json.map(|json| json.get().replace(['\n', '\r'], " "));
         let data = line.and_then(|line| RawValue::from_string(line).ok());
         let cloud_event = CloudEvent {

@@ -13,7 +13,8 @@ impl EventQueueId {
         // Only messages can have different receivers within a subscription.
         let message = (effect.kind == Message::KIND).then(|| Message::parse(&effect.body).ok());
         let to = message.flatten().map(|message| message.to.id.to_string()).unwrap_or_default();
-        Self(format!("{subscription}\0{from}\0{to}").into())
+        // A webhook can be replaced by a consumer group with the same name.
+        Self(format!("{subscription}\0{from}\0{to}\0{}", effect.kind).into())
     }
 
     /// The subscription that sends the events.

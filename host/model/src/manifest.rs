@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ConsumerGroup, Description, Destination, EntityType, EventConsumer, SUBSCRIPTIONS_MAX,
+    ConsumerGroup, DeployedSubscription, Description, Destination, EntityType, SUBSCRIPTIONS_MAX,
     Subscription, SubscriptionControls, SubscriptionId, Webhook,
 };
 
@@ -191,24 +191,27 @@ impl Manifest {
 
     /// The subscriptions of all kinds.
     #[must_use]
-    pub fn event_consumers(&self, controls: &SubscriptionControls) -> Vec<EventConsumer> {
+    pub fn deployed_subscriptions(
+        &self,
+        controls: &SubscriptionControls,
+    ) -> Vec<DeployedSubscription> {
         let own = &self.entity_type;
-        let consumer = |name: &str, source: &EntityType, destination| {
+        let deployed = |name: &str, source: &EntityType, destination| {
             let id = SubscriptionId::new(own, name);
             let control = controls.get(&id).copied().unwrap_or_default();
-            EventConsumer { id, source: source.clone(), destination, control }
+            DeployedSubscription { id, source: source.clone(), destination, control }
         };
         let subscriptions = self.subscriptions.iter().map(|(name, subscription)| {
-            consumer(name, &subscription.source, Destination::Entities(subscription.clone()))
+            deployed(name, &subscription.source, Destination::Entities(subscription.clone()))
         });
         let webhooks = self
             .webhooks
             .iter()
-            .map(|(name, webhook)| consumer(name, own, Destination::Webhook(webhook.clone())));
+            .map(|(name, webhook)| deployed(name, own, Destination::Webhook(webhook.clone())));
         let groups = self
             .consumer_groups
             .iter()
-            .map(|(name, group)| consumer(name, own, Destination::ConsumerGroup(group.clone())));
+            .map(|(name, group)| deployed(name, own, Destination::ConsumerGroup(group.clone())));
         subscriptions.chain(webhooks).chain(groups).collect()
     }
 
@@ -241,14 +244,14 @@ impl Manifest {
     }
 
     fn check_subscriptions(&self, description: &Description) -> Result<(), ManifestError> {
-        let consumers = self.event_consumers(&SubscriptionControls::new());
-        if consumers.len() > SUBSCRIPTIONS_MAX {
-            return Err(ManifestError::TooManySubscriptions(consumers.len()));
+        let subscriptions = self.deployed_subscriptions(&SubscriptionControls::new());
+        if subscriptions.len() > SUBSCRIPTIONS_MAX {
+            return Err(ManifestError::TooManySubscriptions(subscriptions.len()));
         }
         let mut names = BTreeSet::new();
-        consumers.iter().try_for_each(|consumer| {
-            let name = consumer.id.name();
-            let (kind, mut checked) = match &consumer.destination {
+        subscriptions.iter().try_for_each(|subscription| {
+            let name = subscription.id.name();
+            let (kind, mut checked) = match &subscription.destination {
                 Destination::Entities(declared) => {
                     ("subscription", declared.check(name, description))
                 }

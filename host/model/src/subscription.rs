@@ -44,7 +44,7 @@ pub struct SubscriptionId(Box<str>);
 /// Where a subscription continues reading the feed of a partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SubscriptionCursor {
-    /// The number of resets before the subscription reached the position.
+    /// The epoch in which the subscription reached the position. Each reset begins a new epoch.
     pub epoch: u32,
     /// The position in the feed.
     pub position: FeedPosition,
@@ -183,7 +183,7 @@ impl fmt::Display for SubscriptionId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Destination, Event, EventConsumer, SequenceNumber};
+    use crate::{DeployedSubscription, Destination, Event, SequenceNumber};
 
     fn subscription(key: Option<&str>) -> Subscription {
         Subscription {
@@ -202,13 +202,13 @@ mod tests {
             at: TimestampMs(1_000),
             event: Event { name: event.into(), body: body.into() },
         };
-        let consumer = EventConsumer {
+        let subscription = DeployedSubscription {
             id: "customer/orders".into(),
             source: subscription.source.clone(),
             destination: Destination::Entities(subscription),
             control: Default::default(),
         };
-        consumer.effect(&event)
+        subscription.effect(&event)
     }
 
     fn message(key: Option<&str>, event: &str, body: &str) -> Option<Message> {

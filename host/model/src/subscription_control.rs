@@ -17,7 +17,7 @@ pub struct SubscriptionControl {
     pub is_paused: bool,
     /// Events that were recorded earlier are skipped. It replaces `since` in the manifest.
     pub since: Option<TimestampMs>,
-    /// The number of resets. A partition whose position is from an earlier epoch reads its feed from the beginning.
+    /// Each reset increases it. A partition whose position is from an earlier epoch reads its feed from the beginning.
     pub epoch: u32,
 }
 
@@ -47,7 +47,9 @@ impl SubscriptionControl {
             SubscriptionChange::Resume => self.is_paused = false,
             SubscriptionChange::Reset(to) => {
                 self.since = Some(to.unwrap_or_default());
-                self.epoch = self.epoch.saturating_add(1);
+                // With the time, the epoch also exceeds epochs that were lost with a quorum of the metadata.
+                let seconds = u32::try_from(now.get() / 1_000).unwrap_or_default();
+                self.epoch = self.epoch.saturating_add(1).max(seconds);
             }
             SubscriptionChange::Skip(to) => {
                 self.since = self.since.or(declared_since).max(to.or(Some(now)))

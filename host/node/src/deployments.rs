@@ -144,7 +144,10 @@ impl Deployments {
         }
         let current = metadata.get(&manifest.entity_type).cloned().unwrap_or_default();
         let is_topic = |hash| hash == ComponentStore::hash(topic::COMPONENT);
-        if current.current().is_some_and(|deployed| is_topic(deployed.component) != is_topic(hash))
+        if current
+            .versions
+            .last()
+            .is_some_and(|deployed| is_topic(deployed.component) != is_topic(hash))
         {
             return Err(DeployError::Manifest(format!(
                 "a topic and an entity type can't both have the name {}; choose another name",
@@ -194,8 +197,8 @@ impl Deployments {
             (self.metadata_of(entity_type)?, SubscriptionId::new(entity_type, name));
         let current =
             metadata.current().ok_or_else(|| DeployError::UnknownType(entity_type.clone()))?;
-        let consumers = current.manifest.event_consumers(&SubscriptionControls::new());
-        let Some(declared) = consumers.iter().find(|consumer| consumer.id == id) else {
+        let subscriptions = current.manifest.deployed_subscriptions(&SubscriptionControls::new());
+        let Some(declared) = subscriptions.iter().find(|subscription| subscription.id == id) else {
             return Err(DeployError::UnknownSubscription(id));
         };
         metadata.subscription_controls.entry(id).or_default().change(change, declared.since(), now);

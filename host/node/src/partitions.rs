@@ -17,7 +17,7 @@ use stead_api::{
 use stead_consensus::Consensus;
 use stead_journal::{JournalError, StoreReader};
 use stead_model::{
-    Address, Command, EffectId, EntityId, EntityRequest, EntityType, EventConsumer, Message,
+    Address, Command, DeployedSubscription, EffectId, EntityId, EntityRequest, EntityType, Message,
     PartitionCount, PartitionId, Query, RequestId, SubscriptionId, TimestampMs, TraceId,
 };
 use stead_partition::{Counters, Delivery, EngineConfig, Response, SendResult, ServiceChange};
@@ -291,7 +291,7 @@ impl<G: ActorGuests> Partitions<G> {
     pub async fn subscriptions(
         &self,
         partitions: Vec<PartitionId>,
-        subscriptions: Vec<EventConsumer>,
+        subscriptions: Vec<DeployedSubscription>,
     ) -> Result<Vec<SubscriptionStatus>, CallError> {
         let mut statuses = Vec::new();
         let subscriptions = Arc::new(subscriptions);

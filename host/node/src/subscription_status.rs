@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use stead_api::SubscriptionStatus;
 use stead_journal::{FeedFilter, FeedLimits, JournalError, StoreReader, StoredEvent};
 use stead_model::{
-    EffectId, Event, EventConsumer, FeedPosition, PartitionId, RecordedEvent, SubscriptionId,
-    TimestampMs,
+    DeployedSubscription, EffectId, Event, FeedPosition, PartitionId, RecordedEvent,
+    SubscriptionId, TimestampMs,
 };
 
 /// The most events or effects that are read at once, and about the most bytes.
@@ -17,24 +17,24 @@ const READ_BYTES_MAX: usize = 256 << 10;
 pub(crate) fn read(
     store: &StoreReader,
     partition: PartitionId,
-    consumers: &[EventConsumer],
+    subscriptions: &[DeployedSubscription],
 ) -> Result<Vec<SubscriptionStatus>, JournalError> {
     let (unaccepted, blocked) = (unaccepted_events(store)?, store.blocked_queues()?);
-    let status = |consumer: &EventConsumer| {
-        let blocked = blocked.iter().filter(|(queue, _)| queue.subscription() == consumer.id);
+    let status = |subscription: &DeployedSubscription| {
+        let blocked = blocked.iter().filter(|(queue, _)| queue.subscription() == subscription.id);
         Ok(SubscriptionStatus {
-            subscription: consumer.id.to_string(),
-            source: consumer.source.clone(),
-            receiver: consumer.receiver().to_owned(),
-            is_paused: consumer.control.is_paused,
+            subscription: subscription.id.to_string(),
+            source: subscription.source.clone(),
+            receiver: subscription.receiver().to_owned(),
+            is_paused: subscription.control.is_paused,
             partition: partition.get(),
-            unaccepted: unaccepted.get(&consumer.id).copied().unwrap_or_default(),
+            unaccepted: unaccepted.get(&subscription.id).copied().unwrap_or_default(),
             blocked_queues: blocked.clone().count() as u64,
             parked: blocked.map(|(_, parked)| parked).sum(),
-            unsent_since: unsent_since(store, consumer)?,
+            unsent_since: unsent_since(store, subscription)?,
         })
     };
-    consumers.iter().map(status).collect()
+    subscriptions.iter().map(status).collect()
 }
 
 /// How many events of each subscription are in the outbox.
@@ -53,11 +53,11 @@ fn unaccepted_events(store: &StoreReader) -> Result<BTreeMap<SubscriptionId, u64
 /// When the first event was recorded that a subscription has not sent yet.
 fn unsent_since(
     store: &StoreReader,
-    consumer: &EventConsumer,
+    subscription: &DeployedSubscription,
 ) -> Result<Option<TimestampMs>, JournalError> {
-    let filter = FeedFilter { types: [consumer.source.clone()].into() };
-    let cursor = store.subscription_cursor(&consumer.id)?;
-    let is_reset = cursor.epoch < consumer.control.epoch;
+    let filter = FeedFilter { types: [subscription.source.clone()].into() };
+    let cursor = store.subscription_cursor(&subscription.id)?;
+    let is_reset = cursor.epoch < subscription.control.epoch;
     let mut after = if is_reset { FeedPosition::default() } else { cursor.position };
     while let Some(page) = store.feed(after, &filter, FeedLimits::new(READ_MAX, READ_BYTES_MAX))? {
         let unsent = page.events.into_iter().find_map(|stored| {
@@ -65,7 +65,7 @@ fn unsent_since(
             let event = Event { name, body };
             let event = RecordedEvent { from: stored.address, sequence, at, event };
             // Some events are skipped, such as those without a valid key.
-            consumer.effect(&event).map(|_| at)
+            subscription.effect(&event).map(|_| at)
         });
         if unsent.is_some() || page.is_last {
             return Ok(unsent);

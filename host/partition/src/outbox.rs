@@ -23,11 +23,11 @@
 //! subscription becomes a dead letter, the store parks the later events of its queue, and the outbox forgets them.
 //!
 //! **Back-pressure.** If many messages are pending, commands of callers and subscriptions are refused.
-//! Messages of entities are
-//! always accepted: otherwise two entities that send to each other could block each other. Effects that
-//! don't fit in memory are read from the store later.
+//! Messages of entities are always accepted: otherwise two entities that send to each other could block
+//! each other. Effects that don't fit in memory are read from the store later.
 
 mod backlog;
+mod quotas;
 #[cfg(test)]
 mod tests;
 
@@ -39,7 +39,11 @@ use stead_model::{
     Rejection, RequestId, Sender, SubscriptionId, TimestampMs, TraceContext,
 };
 
-use self::backlog::Backlog;
+pub use self::quotas::OutboxLimits;
+use self::{
+    backlog::Backlog,
+    quotas::{Quotas, SUBSCRIPTION_MAX},
+};
 use crate::{
     Delivery, EngineConfig, GroupDelivery, HttpDelivery, PendingEffect, PlantedBug, StoreFault,
     StoreReader,
@@ -56,10 +60,7 @@ const RECORD_DELAY_MS: u64 = 500;
 /// After so many failures of the receiver, the message becomes a dead letter. That takes about 13
 /// seconds.
 const RECEIVER_FAILURES_MAX: u32 = 8;
-/// The most pending messages of a subscription, and the most bytes. Beyond that, it reads no further events. The last
-/// events that it has read may exceed it.
-const SUBSCRIPTION_MESSAGES_MAX: usize = 256;
-const SUBSCRIPTION_BYTES_MAX: usize = 1 << 20;
+
 /// With so many blocked event queues, a subscription reads no further events: its receiver probably fails for all.
 const BLOCKED_QUEUES_MAX: usize = 1_000;
 /// The most messages of a subscription that are sent to one partition at the same time.
@@ -70,15 +71,6 @@ const WEBHOOK_RETRY_MS: u64 = 3 * 24 * 60 * 60 * 1_000;
 const UNRECORDED_MAX: usize = 1_024;
 /// The size at which a log entry gets no more dead letters and results, in bytes. The last one may exceed it.
 const COMPLETION_BYTES_MAX: usize = 1 << 20;
-
-/// The limits of an outbox.
-#[derive(Debug, Clone, Copy)]
-pub struct OutboxLimits {
-    /// The most effects in memory. The last batch may exceed it.
-    pub effects_max: usize,
-    /// The most bytes of effects in memory. The last batch may exceed it.
-    pub bytes_max: usize,
-}
 
 /// Why a request that was sent for an effect has no result.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -158,7 +150,7 @@ impl PendingRequest {
     }
 }
 
-/// Who gets a request. Those of a webhook don't delay others to the same host.
+/// Who gets a request. Each subscription is a separate receiver, so its events delay no other requests.
 fn receiver_of(request: &OutgoingRequest, subscription: Option<&SubscriptionId>) -> Receiver {
     match (request, subscription) {
         (OutgoingRequest::Http(_), Some(webhook)) => Receiver::Webhook(webhook.clone()),
@@ -194,7 +186,7 @@ pub struct Outbox {
     partition: PartitionId,
     partitions: PartitionCount,
     limits: OutboxLimits,
-    subscription_limits: OutboxLimits,
+    pub quotas: Quotas,
     planted_bug: Option<PlantedBug>,
     messages: BTreeMap<EffectId, PendingRequest>,
     /// The messages from one entity to one receiver, oldest first. Only the first is sent.
@@ -202,11 +194,7 @@ pub struct Outbox {
     /// When messages are sent next, without those that are being sent or wait for others.
     due: BTreeSet<(TimestampMs, EffectId)>,
     queues: BTreeMap<SendQueueId, SendQueue>,
-    bytes: usize,
-    /// The number of messages of each sender, without those of subscriptions.
-    senders: HashMap<Address, usize>,
-    /// The number of messages of each subscription, and their bytes.
-    subscriptions: BTreeMap<SubscriptionId, (usize, usize)>,
+
     /// By the receiver's partition: the messages whose completion is not committed. `None` has the HTTP
     /// requests.
     uncompleted: BTreeMap<Option<PartitionId>, BTreeSet<EffectId>>,
@@ -226,18 +214,13 @@ impl Outbox {
             partition: config.partition,
             partitions: config.partitions,
             limits: config.outbox,
-            subscription_limits: OutboxLimits {
-                effects_max: SUBSCRIPTION_MESSAGES_MAX,
-                bytes_max: SUBSCRIPTION_BYTES_MAX,
-            },
+            quotas: Quotas::new(config.outbox),
             planted_bug: config.planted_bug.filter(|bug| config.has_bug(*bug)),
             messages: BTreeMap::new(),
             pairs: HashMap::new(),
             due: BTreeSet::new(),
             queues: BTreeMap::new(),
-            bytes: 0,
-            senders: HashMap::new(),
-            subscriptions: BTreeMap::new(),
+
             uncompleted: BTreeMap::new(),
             unrecorded: Vec::new(),
             unrecorded_since: TimestampMs::default(),
@@ -262,15 +245,7 @@ impl Outbox {
 
     /// Whether the store has effects for which there is space.
     pub fn can_load(&self) -> bool {
-        !self.backlog.is_empty() && !self.is_half_full()
-    }
-
-    fn is_half_full(&self) -> bool {
-        self.messages.len() > self.limits.effects_max / 2 || self.bytes > self.limits.bytes_max / 2
-    }
-
-    fn is_full(&self) -> bool {
-        self.messages.len() >= self.limits.effects_max || self.bytes >= self.limits.bytes_max
+        !self.backlog.is_caught_up() && !self.quotas.is_half_full()
     }
 
     /// The number of messages that aren't completed.
@@ -280,65 +255,19 @@ impl Outbox {
 
     /// Whether calls are needed even without new inputs.
     pub fn needs_ticks(&self) -> bool {
-        !self.messages.is_empty() || !self.unrecorded.is_empty() || !self.backlog.is_empty()
+        !self.messages.is_empty() || !self.unrecorded.is_empty() || !self.backlog.is_caught_up()
     }
 
-    /// Whether callers' commands to an entity are refused, because it has too many pending messages.
-    /// The fuller the outbox, the fewer it may have.
-    pub fn refuses(&self, sender: &Address) -> bool {
-        if self.messages.is_empty() {
-            return false;
-        }
-        if self.is_full() {
-            return true;
-        }
-        let own_max = if self.is_half_full() { 1 } else { self.limits.effects_max / 16 };
-        self.senders.get(sender).is_some_and(|own| *own >= own_max)
-    }
-
-    /// Whether an entity gets no events of subscriptions, because it has too many pending messages. That happens long
-    /// before callers are refused, so a slow stage of a pipeline delays only the stages before it.
-    pub fn refuses_events(&self, subscriber: &Address) -> bool {
-        let OutboxLimits { effects_max, bytes_max } = self.limits;
-        let is_filling = self.messages.len() > effects_max / 4 || self.bytes > bytes_max / 4;
-        let own_max = if is_filling { 1 } else { effects_max.div_ceil(64) };
-        self.is_full() || self.senders.get(subscriber).is_some_and(|own| *own >= own_max)
-    }
-
-    /// Divides the space for subscriptions equally among so many, so that stalled subscriptions leave space for the others.
-    pub fn set_subscription_count(&mut self, count: usize) {
-        // A subscription that is almost at its limit reads as much again. So all use twice an eighth of the outbox.
-        let share = |total: usize| (total / 8 / count.max(1)).max(1);
-        self.subscription_limits = OutboxLimits {
-            effects_max: share(self.limits.effects_max).min(SUBSCRIPTION_MESSAGES_MAX),
-            bytes_max: share(self.limits.bytes_max).min(SUBSCRIPTION_BYTES_MAX),
-        };
-    }
-
-    /// The limits of each subscription.
-    pub fn subscription_limits(&self) -> OutboxLimits {
-        self.subscription_limits
-    }
-
-    /// Whether a subscription may add messages. Together, subscriptions use about a quarter of the outbox at most, so
-    /// that they don't cause the refusal of commands. One without messages may add some until the outbox is half
-    /// full: the others may wait for receivers that are down.
-    pub fn accepts_events_of(&self, subscription: &SubscriptionId) -> bool {
-        let OutboxLimits { effects_max, bytes_max } = self.limits;
-        let own = self.subscriptions.get(subscription).copied().unwrap_or_default();
-        let all =
-            self.subscriptions.values().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
-        self.backlog.is_empty()
+    /// Whether a subscription may read further events.
+    pub fn has_space_for(&self, subscription: &SubscriptionId) -> bool {
+        self.backlog.is_caught_up()
             && self.backlog.blocked_queues(subscription) < BLOCKED_QUEUES_MAX
-            && own.0 < self.subscription_limits.effects_max
-            && own.1 < self.subscription_limits.bytes_max
-            && (all.0 < effects_max / 4 && all.1 < bytes_max / 4
-                || own.0 == 0 && !self.is_half_full())
+            && self.quotas.has_space_for(subscription)
     }
 
     /// Adds an effect of a committed outcome.
     pub fn add(&mut self, effect: PendingEffect) {
-        if let Some(effect) = self.backlog.add(effect, !self.is_full()) {
+        if let Some(effect) = self.backlog.add(effect, !self.quotas.is_full()) {
             self.insert(effect);
         }
     }
@@ -362,14 +291,7 @@ impl Outbox {
         let receiver = receiver_of(&request, subscription.as_ref());
         self.uncompleted.entry(self.partition_of(&receiver)).or_default().insert(id);
         let bytes = request.memory_bytes();
-        self.bytes += bytes;
-        match &subscription {
-            Some(subscription) => {
-                let own = self.subscriptions.entry(subscription.clone()).or_default();
-                *own = (own.0 + 1, own.1 + bytes);
-            }
-            None => *self.senders.entry(from.clone()).or_default() += 1,
-        }
+        self.quotas.add(&from, subscription.as_ref(), bytes);
         let queue = self.pairs.entry((from.clone(), receiver)).or_default();
         if queue.is_empty() {
             self.due.insert((TimestampMs::default(), id));
@@ -413,7 +335,7 @@ impl Outbox {
                 SendQueueId::Partition(_) => SENDING_MAX,
                 SendQueueId::Subscription(..) => SENDING_OF_SUBSCRIPTION_MAX,
                 SendQueueId::Host(_) | SendQueueId::Webhook(_) => SENDING_TO_HOST_MAX,
-                SendQueueId::ConsumerGroup(_) => SUBSCRIPTION_MESSAGES_MAX,
+                SendQueueId::ConsumerGroup(_) => SUBSCRIPTION_MAX.effects_max,
             };
             let queue = self.queues.entry(queue_id.clone()).or_default();
             if queue.sending >= sending_max {
@@ -587,7 +509,7 @@ impl Outbox {
         }
         let response = pending.request.response_body(result);
         pending.bytes += response.len();
-        self.bytes += response.len();
+        self.quotas.add_response(response.len());
         pending.response = Some(response);
         (pending.failures, pending.receiver_failures) = (0, 0);
         self.due.insert((now, id));
@@ -698,17 +620,7 @@ impl Outbox {
     /// Removes a message, so that it counts towards no limit.
     fn remove(&mut self, id: EffectId) -> Option<PendingRequest> {
         let pending = self.messages.remove(&id)?;
-        self.bytes -= pending.bytes;
-        if let Some(subscription) = &pending.subscription {
-            if let Some(own) = self.subscriptions.get_mut(subscription) {
-                *own = (own.0 - 1, own.1 - pending.bytes);
-            }
-        } else if let Some(count) = self.senders.get_mut(&pending.from) {
-            *count -= 1;
-            if *count == 0 {
-                self.senders.remove(&pending.from);
-            }
-        }
+        self.quotas.remove(&pending.from, pending.subscription.as_ref(), pending.bytes);
         Some(pending)
     }
 

@@ -251,13 +251,17 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             return Some(Response::Unavailable((context.unavailable_reason)()));
         };
         match request {
-            EntityRequest::Command(command) if command.is_event => {
-                leadership.outbox.refuses_events(&command.address).then_some(Response::MailboxFull)
-            }
+            EntityRequest::Command(command) if command.is_event => leadership
+                .outbox
+                .quotas
+                .refuses_events_to(&command.address)
+                .then_some(Response::MailboxFull),
             // Entities that send to each other could otherwise block each other.
-            EntityRequest::Command(command) if !command.request_id.is_for_effect() => {
-                leadership.outbox.refuses(&command.address).then_some(Response::MailboxFull)
-            }
+            EntityRequest::Command(command) if !command.request_id.is_for_effect() => leadership
+                .outbox
+                .quotas
+                .refuses_commands_to(&command.address)
+                .then_some(Response::MailboxFull),
             _ => None,
         }
     }
@@ -309,7 +313,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         if self.is_draining {
             return;
         }
-        outbox.set_subscription_count(subscriptions.count());
+        outbox.quotas.set_subscription_count(subscriptions.count());
         if let Err(fault) = subscriptions.read(context.store, applied, outbox) {
             // The store has failed for good, so another node will lead the partition.
             tracing::debug!(%fault, "the events of a partition can't be read");
@@ -373,7 +377,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                         self.refused = Some((batch, AppendError::DiskFull(shortage)));
                     } else if let Some(leadership) = &mut self.leadership {
                         let has_subscribed_events =
-                            leadership.subscriptions.wait_for_events_of(&items);
+                            leadership.subscriptions.has_subscribed_events(&items);
                         items.extend(leadership.subscriptions.take_unrecorded(batch));
                         let completed = leadership.outbox.take_unrecorded();
                         let effects = effects_of(&items);

@@ -1,4 +1,4 @@
-//! Reads the partition's feed for subscriptions and webhooks.
+//! Reads the partition's feed for subscriptions, webhooks and consumer groups.
 //!
 //! A type can subscribe to the events of another one, and its webhooks get its own events. Each partition sends the
 //! events of its own entities: the leader reads them from the store, and appends one item with the messages that they
@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use stead_model::{
-    EntityType, EventConsumer, EventMessage, FeedPosition, Item, LogIndex, Manifest,
+    DeployedSubscription, EntityType, EventMessage, FeedPosition, Item, LogIndex, Manifest,
     SubscriptionControls, SubscriptionCursor, SubscriptionId,
 };
 
@@ -44,7 +44,7 @@ struct FeedReader {
     id: SubscriptionId,
     /// `None` if the type isn't deployed any more, or its present version lacks the subscription. The reader stays,
     /// because the store may not have its latest position yet.
-    consumer: Option<EventConsumer>,
+    subscription: Option<DeployedSubscription>,
     /// Where to continue reading. `None` if only the store has it.
     position: Option<FeedPosition>,
     /// The epoch of `position`.
@@ -57,8 +57,11 @@ struct FeedReader {
     in_flight: Option<BatchNumber>,
     /// The last entry that the store showed when the feed had no further events.
     caught_up_at: Option<LogIndex>,
-    /// Whether it can read on at once.
+    /// Whether the reader needs another turn.
     is_ready: bool,
+    /// Whether the settings have changed since the cursor was recorded. The next leader must not apply the new settings
+    /// to events that the old settings have skipped.
+    is_changed: bool,
 }
 
 impl Subscriptions {
@@ -69,17 +72,19 @@ impl Subscriptions {
     /// Takes the subscriptions of a deployed type. They replace those of its previous version.
     pub fn deploy(&mut self, manifest: &Manifest, controls: &SubscriptionControls) {
         self.undeploy(&manifest.entity_type);
-        for consumer in manifest.event_consumers(controls) {
-            let id = consumer.id.clone();
+        for subscription in manifest.deployed_subscriptions(controls) {
+            let id = subscription.id.clone();
             let known = self.readers.iter_mut().find(|reader| reader.id == id);
             if let Some(reader) = known {
-                reader.consumer = Some(consumer);
+                reader.is_changed |= reader.position.is_some()
+                    && reader.subscription.as_ref() != Some(&subscription);
+                reader.subscription = Some(subscription);
                 reader.caught_up_at = None;
                 continue;
             }
             self.readers.push(FeedReader {
                 id,
-                consumer: Some(consumer),
+                subscription: Some(subscription),
                 position: None,
                 epoch: 0,
                 recorded: SubscriptionCursor::default(),
@@ -87,6 +92,7 @@ impl Subscriptions {
                 in_flight: None,
                 caught_up_at: None,
                 is_ready: false,
+                is_changed: false,
             });
         }
     }
@@ -95,7 +101,7 @@ impl Subscriptions {
     pub fn undeploy(&mut self, entity_type: &EntityType) {
         for reader in &mut self.readers {
             if reader.id.subscriber() == entity_type.as_str() {
-                reader.consumer = None;
+                reader.subscription = None;
                 reader.is_ready = false;
             }
         }
@@ -103,21 +109,21 @@ impl Subscriptions {
 
     /// The number of deployed subscriptions.
     pub fn count(&self) -> usize {
-        self.readers.iter().filter(|reader| reader.consumer.is_some()).count()
+        self.readers.iter().filter(|reader| reader.subscription.is_some()).count()
     }
 
     /// Whether a log entry has events that subscriptions wait for.
-    pub fn wait_for_events_of(&self, items: &[Item]) -> bool {
+    pub fn has_subscribed_events(&self, items: &[Item]) -> bool {
         if self.readers.is_empty() {
             return false;
         }
         items.iter().any(|item| match item {
             Item::Outcome(outcome) if !outcome.events.is_empty() => {
                 let source = &outcome.address.entity_type;
-                let mut active = self.readers.iter().filter_map(FeedReader::active_consumer);
-                active.any(|consumer| {
-                    consumer.source == *source
-                        && outcome.events.iter().any(|event| consumer.includes(&event.name))
+                let mut active = self.readers.iter().filter_map(FeedReader::active_subscription);
+                active.any(|subscription| {
+                    subscription.source == *source
+                        && outcome.events.iter().any(|event| subscription.includes(&event.name))
                 })
             }
             _ => false,
@@ -141,8 +147,8 @@ impl Subscriptions {
         let (count, first) = (self.readers.len(), self.first);
         for index in (0..count).map(|nth| (first + nth) % count) {
             let Some(reader) = self.readers.get_mut(index) else { continue };
-            let is_active = reader.active_consumer().is_some();
-            if !is_active || !reader.can_read(applied) || !outbox.accepts_events_of(&reader.id) {
+            let is_active = reader.active_subscription().is_some();
+            if !is_active || !reader.can_read(applied) || !outbox.has_space_for(&reader.id) {
                 continue;
             }
             if bytes >= SUBSCRIBED_BYTES_MAX || messages >= SUBSCRIBED_MESSAGES_MAX {
@@ -151,12 +157,12 @@ impl Subscriptions {
             }
             let is_first_read = reader.position.is_none();
             let position = reader.next_position(store)?;
-            let Some(consumer) = reader.active_consumer() else { continue };
-            let source = &consumer.source;
+            let Some(subscription) = reader.active_subscription() else { continue };
+            let source = &subscription.source;
             let page: &FeedPage = match pages.entry((position, source.clone())) {
                 Entry::Occupied(page) => page.into_mut(),
                 Entry::Vacant(page) => {
-                    let limits = outbox.subscription_limits();
+                    let limits = outbox.quotas.subscription_limits();
                     let (count_max, bytes_max) = (
                         limits.effects_max.min(READ_EVENTS_MAX),
                         limits.bytes_max.min(READ_BYTES_MAX),
@@ -165,7 +171,7 @@ impl Subscriptions {
                 }
             };
             let caused = page.events.iter().filter_map(|event| {
-                let effect = consumer.effect(&event.recorded)?;
+                let effect = subscription.effect(&event.recorded)?;
                 let (from, trace) = (event.recorded.from.clone(), event.trace);
                 Some(EventMessage { from, trace, effect })
             });
@@ -210,6 +216,7 @@ impl Subscriptions {
             }
             let cursor = SubscriptionCursor { epoch: reader.epoch, position };
             reader.recorded = cursor;
+            reader.is_changed = false;
             reader.in_flight = Some(batch);
             let subscription = reader.id.clone();
             items.push(Item::SubscribedEvents { subscription, cursor, messages });
@@ -222,32 +229,36 @@ impl Subscriptions {
         for reader in &mut self.readers {
             reader.in_flight = reader.in_flight.filter(|in_flight| *in_flight > batch);
             // Readers that found no space in the batch can read now, too.
-            reader.is_ready = reader.active_consumer().is_some()
+            reader.is_ready = reader.active_subscription().is_some()
                 && reader.can_read(self.applied)
-                && outbox.accepts_events_of(&reader.id);
+                && outbox.has_space_for(&reader.id);
         }
     }
 }
 
 impl FeedReader {
-    /// Who gets the events, unless the subscription has ended or is paused.
-    fn active_consumer(&self) -> Option<&EventConsumer> {
+    /// The subscription, unless it has ended or is paused.
+    fn active_subscription(&self) -> Option<&DeployedSubscription> {
         // A former leader may have known a reset that this node has not loaded yet.
-        self.consumer
-            .as_ref()
-            .filter(|consumer| !consumer.control.is_paused && consumer.control.epoch >= self.epoch)
+        self.subscription.as_ref().filter(|subscription| {
+            !subscription.control.is_paused && subscription.control.epoch >= self.epoch
+        })
     }
 
-    /// Where to read next: behind the last events, or at the beginning after a reset.
+    /// Where to read next: after the last events, or at the beginning after a reset.
     fn next_position<S: StoreReader>(&mut self, store: &S) -> Result<FeedPosition, StoreFault> {
         if self.position.is_none() {
             self.recorded = store.subscription_cursor(&self.id)?;
             (self.epoch, self.position) = (self.recorded.epoch, Some(self.recorded.position));
+            if self.active_subscription().is_none() {
+                tracing::warn!(subscription = %self.id, "a subscription waits for the metadata of its last reset; if that was lost, reset it again");
+            }
         }
-        if let Some(consumer) = &self.consumer
-            && consumer.control.epoch > self.epoch
+        if let Some(subscription) = &self.subscription
+            && subscription.control.epoch > self.epoch
         {
-            (self.epoch, self.position) = (consumer.control.epoch, Some(FeedPosition::default()));
+            (self.epoch, self.position) =
+                (subscription.control.epoch, Some(FeedPosition::default()));
         }
         Ok(self.position.unwrap_or_default())
     }
@@ -267,6 +278,7 @@ impl FeedReader {
         !self.messages.is_empty()
             || unrecorded >= UNRECORDED_ENTRIES_MAX
             || self.epoch != self.recorded.epoch
+            || self.is_changed && unrecorded > 0
     }
 }
 
@@ -393,7 +405,10 @@ mod tests {
         assert_eq!(outbox.len(), 256);
         assert!(!subscriptions.needs_turn(), "a turn would read nothing");
         let sender = "order/1".parse().expect("an address");
-        assert!(!outbox.refuses(&sender), "the sender's callers aren't affected");
+        assert!(
+            !outbox.quotas.refuses_commands_to(&sender),
+            "the sender's callers aren't affected"
+        );
     }
 
     #[test]
@@ -436,15 +451,25 @@ mod tests {
         manifest.subscriptions =
             (0..100).map(|nth| (format!("s{nth}"), declared.clone())).collect();
         subscriptions.deploy(&manifest, &[].into());
-        outbox.set_subscription_count(subscriptions.count());
+        outbox.quotas.set_subscription_count(subscriptions.count());
         (1..=500).for_each(|index| add_order(&store, index));
         for batch in 1..=30 {
             subscriptions.read(&store, LogIndex(500), &outbox).expect("readable");
             add_effects(&mut outbox, batch, &subscriptions.take_unrecorded(BatchNumber(batch)));
             subscriptions.recorded(BatchNumber(batch), &outbox);
         }
-        assert_eq!(outbox.len(), 2_000);
-        assert!(outbox.accepts_events_of(&"customer/other".into()));
+        assert_eq!(outbox.len(), 8_100);
+        assert!(outbox.has_space_for(&"customer/other".into()));
+    }
+
+    #[test]
+    fn position_is_recorded_when_the_settings_change() {
+        let (store, mut subscriptions) = (MemoryStore::default(), Subscriptions::default());
+        subscriptions.deploy(&manifest("paid"), &[].into());
+        add_order(&store, 1);
+        subscriptions.read(&store, LogIndex(1), &empty_outbox()).expect("readable");
+        subscriptions.deploy(&manifest("placed"), &[].into());
+        assert_eq!(recorded(&mut subscriptions), [(position(1), vec![])]);
     }
 
     /// The reader was ready for ever, and so the partition never idle.

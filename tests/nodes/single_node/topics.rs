@@ -35,4 +35,7 @@ async fn subscriber_gets_each_publication_once_after_a_crash() {
     for (entity, count) in [("recorder/default", 1), ("recorder/a", 3)] {
         node.wait_until(entity, async || node.events(entity).await.len() == count).await;
     }
+    // The journals of an undeployed type are kept.
+    assert_eq!(stead(&node, &["undeploy", "recorder"]).await.exit, 0);
+    assert_ne!(stead(&node, &["deploy", "--topic", "recorder"]).await.exit, 0);
 }

@@ -38,8 +38,8 @@ impl ConsumerGroupClient {
         Self { leaders, count, rpc, requests: AtomicUsize::new(0) }
     }
 
-    /// Returns the events of the first leader that has any, so that a slow node can't use up their leases. Fails only if
-    /// no leader responds.
+    /// Returns the first response with events, because their leases could expire while further nodes are asked. Fails
+    /// only if no leader responds.
     pub async fn lease(
         &self,
         group: SubscriptionId,

@@ -139,7 +139,7 @@ pub(super) fn read(
         page.position = FeedPosition { entry, number: number.max(skipped) };
     }
     let searched_through = page.position.entry.index.get();
-    page.is_last = outcomes.range(searched_through + 1..)?.next().is_none();
+    page.is_last = outcomes.range(searched_through.saturating_add(1)..)?.next().is_none();
     Ok(Some(page))
 }
 

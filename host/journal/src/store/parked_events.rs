@@ -23,9 +23,9 @@ use crate::format::{
 
 /// The most events in a requeued batch, and about the most bytes.
 const BATCH_EVENTS_MAX: u64 = 128;
-const BATCH_BYTES_MAX: usize = 128 << 10;
-/// With more pending effects, a batch has one event. So many queues can be retried without filling the outbox.
-const PENDING_EFFECTS_MAX: u64 = 1_024;
+const BATCH_BYTES_MAX: usize = 32 << 10;
+/// Above this number of pending effects, a batch has only one event.
+const SINGLE_EVENT_THRESHOLD: u64 = 1_024;
 /// The number of a queue's first parked event. Events are added at both ends.
 const FIRST_NUMBER: u64 = 1 << 62;
 
@@ -120,7 +120,7 @@ impl ApplyTransaction<'_> {
     ) -> Result<(), StoreError> {
         let Some(mut row) = queue_row(&self.blocked_queues, queue)? else { return Ok(()) };
         let count_max =
-            if self.effects.len()? > PENDING_EFFECTS_MAX { 1 } else { BATCH_EVENTS_MAX };
+            if self.effects.len()? > SINGLE_EVENT_THRESHOLD { 1 } else { BATCH_EVENTS_MAX };
         let (end, mut bytes) = (row.end.min(row.first + count_max), 0);
         while row.first < end && bytes < BATCH_BYTES_MAX {
             let event = self.take_parked(queue, row.first, EffectId { entry, number: *number })?;

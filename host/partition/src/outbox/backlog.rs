@@ -17,8 +17,8 @@ const WAITING_BYTES_MAX: usize = 1 << 20;
 #[derive(Default)]
 pub(super) struct Backlog {
     /// The last effect that was passed on.
-    newest: EffectId,
-    /// Set if only the store has the effects after `newest`, up to this log entry.
+    last_loaded: EffectId,
+    /// Set if only the store has the effects after `last_loaded`, up to this log entry.
     stored_through: Option<LogIndex>,
     /// The effects after `stored_through`. If they were read from the store, a busy partition would never catch up.
     waiting: Vec<PendingEffect>,
@@ -26,7 +26,7 @@ pub(super) struct Backlog {
     /// The store is read again when it has applied this entry.
     next_read: LogIndex,
     /// The last entry that has parked events. Until it is applied, the store lists these events as pending.
-    last_parking: LogIndex,
+    last_blocking_entry: LogIndex,
     /// The queues whose new events the store parks. Valid while `stored_through` is `None`.
     blocked: BTreeMap<SubscriptionId, BTreeSet<EventQueueId>>,
 }
@@ -38,7 +38,7 @@ impl Backlog {
     }
 
     /// Whether all committed effects were passed on.
-    pub fn is_empty(&self) -> bool {
+    pub fn is_caught_up(&self) -> bool {
         self.stored_through.is_none()
     }
 
@@ -51,15 +51,15 @@ impl Backlog {
     pub fn add(&mut self, effect: PendingEffect, has_space: bool) -> Option<PendingEffect> {
         let index = effect.id.entry.index;
         let can_wait = self.waiting.len() < WAITING_MAX && self.waiting_bytes < WAITING_BYTES_MAX;
-        if effect.id <= self.newest || self.stored_through >= Some(index) {
-            // It comes from the store.
+        if effect.id <= self.last_loaded || self.stored_through >= Some(index) {
+            // `read` has returned this effect, or will return it.
         } else if !has_space || !can_wait {
             self.read_later(index);
-        } else if !self.is_empty() {
+        } else if !self.is_caught_up() {
             self.waiting_bytes += effect.effect.body.len();
             self.waiting.push(effect);
         } else if !self.is_parked(&effect) {
-            self.newest = effect.id;
+            self.last_loaded = effect.id;
             return Some(effect);
         }
         None
@@ -74,7 +74,7 @@ impl Backlog {
 
     /// This committed entry blocks an event queue.
     pub fn queue_blocked(&mut self, index: LogIndex) {
-        self.last_parking = index;
+        self.last_blocking_entry = index;
         self.read_later(index);
     }
 
@@ -86,15 +86,15 @@ impl Backlog {
         count_max: usize,
         bytes_max: usize,
     ) -> Result<Vec<PendingEffect>, StoreFault> {
-        let is_readable = applied >= self.next_read.max(self.last_parking);
+        let is_readable = applied >= self.next_read.max(self.last_blocking_entry);
         let Some(through) = self.stored_through.filter(|_| is_readable) else {
             return Ok(Vec::new());
         };
         // The queues are read first. If one is not blocked any more, the effects then include its requeued events.
         let blocked = (applied >= through).then(|| store.blocked_queues()).transpose()?;
-        let effects = store.pending_effects(self.newest, count_max, bytes_max)?;
+        let effects = store.pending_effects(self.last_loaded, count_max, bytes_max)?;
         if let Some(last) = effects.last() {
-            self.newest = last.id;
+            self.last_loaded = last.id;
             return Ok(effects);
         }
         self.next_read = applied.next();

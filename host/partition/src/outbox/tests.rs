@@ -160,7 +160,7 @@ fn effects_beyond_the_limit_are_read_from_the_store() {
         outbox.add(effect);
     }
     assert_eq!(outbox.len(), LIMITS.effects_max);
-    assert!(outbox.refuses(&"thing/new".parse().expect("an address")));
+    assert!(outbox.quotas.refuses_commands_to(&"thing/new".parse().expect("an address")));
     let mut received = Vec::new();
     while received.len() < 100 {
         let sent = send(&mut outbox, NOW);
@@ -184,9 +184,9 @@ fn sender_with_many_pending_messages_is_refused() {
     let (busy, idle) = ("thing/busy".parse().expect("an address"), "thing/idle".parse());
     let idle = idle.expect("an address");
     outbox.add(effect(1, "busy", "b", None));
-    assert!(!outbox.refuses(&busy));
+    assert!(!outbox.quotas.refuses_commands_to(&busy));
     outbox.add(effect(2, "busy", "b", None));
-    assert!(outbox.refuses(&busy) && !outbox.refuses(&idle));
+    assert!(outbox.quotas.refuses_commands_to(&busy) && !outbox.quotas.refuses_commands_to(&idle));
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn response_that_the_sender_fails_to_take_becomes_the_dead_letter() {
     let response = Message::parse(&response.body).expect("a message");
     assert_eq!((response.to.to_string().as_str(), &*response.command), ("thing/a", "done"));
     assert_eq!(response.body, r#"{"from":"thing/b","command":"add","reply":7}"#);
-    assert_eq!(outbox.bytes, 0);
+    assert_eq!(outbox.quotas.bytes(), 0);
 }
 
 #[test]
@@ -325,7 +325,7 @@ fn http_requests_of_an_entity_to_one_host_are_sent_in_order() {
     assert_eq!(response.address.to_string(), "thing/a");
     assert_eq!(response.body, r#"{"from":"https://example.com/2","command":"GET","reply":7}"#);
     outbox.finish(id(&response), replied(), NOW);
-    assert_eq!((outbox.len(), outbox.bytes), (0, 0));
+    assert_eq!((outbox.len(), outbox.quotas.bytes()), (0, 0));
 }
 
 #[test]
@@ -341,9 +341,9 @@ fn failing_webhook_delays_neither_the_entity_nor_other_subscriptions() {
     assert_eq!(send_http(&mut outbox, NOW), None, "the next event waits");
     outbox.add(http_effect(9, ""));
     assert_eq!(send_http(&mut outbox, NOW).expect("the entity's request").0, "/9");
-    // The webhook has a quarter of the outbox.
-    assert!(!outbox.accepts_events_of(&webhook));
-    assert!(outbox.accepts_events_of(&"thing/others".into()));
+    outbox.quotas.set_subscription_count(2);
+    assert!(!outbox.has_space_for(&webhook));
+    assert!(outbox.has_space_for(&"thing/others".into()));
 }
 
 #[test]
@@ -407,6 +407,22 @@ fn outbox_catches_up_although_the_store_stays_behind() {
     outbox.add(effect(2, "a", "b", None));
     assert_eq!(send(&mut outbox, NOW), []);
     outbox.load(&store, LogIndex(1)).expect("readable");
-    assert!(outbox.accepts_events_of(&"thing/others".into()));
+    assert!(outbox.has_space_for(&"thing/others".into()));
     assert_eq!((outbox.len(), &*send(&mut outbox, NOW)[0].0), (2, "1"));
+}
+
+/// Retried events of a webhook that was still down filled the outbox, which then loaded no messages of entities.
+#[test]
+fn stalled_events_leave_the_outbox_to_entities() {
+    let (mut outbox, store) = (outbox(LIMITS), MemoryStore::default());
+    let event = |index| PendingEffect {
+        subscription: Some("thing/stalled".into()),
+        ..effect(index, "a", "b", None)
+    };
+    store.effects.borrow_mut().extend((1..=40).map(event).chain([effect(41, "a", "b", None)]));
+    outbox.read_later(LogIndex(41));
+    outbox.load(&store, LogIndex(41)).expect("readable");
+    assert!(send(&mut outbox, NOW).iter().map(|(body, _)| body).eq(["1", "41"]));
+    assert!(!outbox.quotas.refuses_commands_to(&address("a")));
+    assert!(outbox.has_space_for(&"thing/others".into()));
 }

@@ -74,8 +74,8 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     print_deployment(&deployment, &session)?;
     if !manifest.subscriptions.is_empty() || manifest.retention.events_behind_snapshot.is_some() {
         let name = &manifest.entity_type;
-        retention::warn(&session, |consumer| {
-            consumer.source == *name || consumer.id.subscriber() == name.as_str()
+        retention::warn(&session, |subscription| {
+            subscription.source == *name || subscription.id.subscriber() == name.as_str()
         })
         .await;
     }

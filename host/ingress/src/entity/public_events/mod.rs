@@ -1,21 +1,21 @@
 //! The public events of a type, at `/events/{type}`: server-sent events that contain CloudEvents.
 //!
 //! The id of a server-sent event has the client's position in each partition. A client that connects again sends it
-//! in the header `Last-Event-ID`, and continues behind that event, on any node.
+//! in the header `Last-Event-ID`, and continues after that event, on any node.
 
-mod follower;
+mod event_stream;
 mod recent_events;
 
 use std::{ops::RangeInclusive, sync::Arc};
 
 use futures::{StreamExt, future, stream};
 use http::{Method, Request, Response, StatusCode};
-use stead_api::{CallError, Service};
+use stead_api::{CallError, FeedQuery, Service};
 use stead_model::{EntityType, FeedPosition, PartitionId};
 
 pub use self::recent_events::RecentEventsByType;
 use self::{
-    follower::{Follower, Positions, no_public_events, public_events},
+    event_stream::{EventStream, Positions, no_public_events, public_events},
     recent_events::query,
 };
 use super::{Ingress, ingress_body::IngressBody, target};
@@ -61,11 +61,11 @@ pub async fn follow<B>(
     })?;
     let positions = start(&**service, &entity_type, request).await?;
     let recent = ingress.recent_events.subscribe(service, &entity_type);
-    let follower = Follower::new(Arc::clone(service), entity_type, recent, positions);
+    let event_stream = EventStream::new(Arc::clone(service), entity_type, recent, positions);
     // Otherwise, a client that is disconnected before the first event would miss it.
-    let first = ServerSentEvent { id: Some(follower.id()), data: None };
-    let rest = stream::unfold(follower, |mut follower| async {
-        Some((follower.next_event().await, follower))
+    let first = ServerSentEvent { id: Some(event_stream.id()), data: None };
+    let rest = stream::unfold(event_stream, |mut event_stream| async {
+        Some((event_stream.next_event().await, event_stream))
     });
     let events = stream::once(future::ready(Ok(first))).chain(rest).map(move |event| {
         // Held until the client leaves.
@@ -117,7 +117,10 @@ async fn start<B>(
         return Ok(partitions.map(|partition| (partition, FeedPosition::default())).collect());
     }
     let ends = partitions.map(async |partition| {
-        let end = query(partition, FeedPosition::END, entity_type);
+        let end = FeedQuery {
+            needs_read_index: true,
+            ..query(partition, FeedPosition::END, entity_type)
+        };
         let page = service.feed(end).await?.unwrap_or_default();
         Ok((partition, page.position))
     });

@@ -17,7 +17,7 @@ const PAGE_EVENTS_MAX: usize = 256;
 const PAGE_BYTES_MAX: u64 = 128 << 10;
 /// The most bytes of events in the buffer of a partition. A client that is further behind reads the feed itself.
 const BUFFER_BYTES_MAX: usize = 512 << 10;
-/// How long a partition may have no events until it is asked again.
+/// The timeout of a long poll of the feed.
 const WAIT_MS: u64 = 10_000;
 /// The delay after a short page, so that many events cost few reads.
 const READ_DELAY: Duration = Duration::from_millis(10);
@@ -125,7 +125,7 @@ async fn fill_buffer(
         sender.send_modify(|all| {
             let buffer = all.entry(partition).or_default();
             if after == FeedPosition::END {
-                // The buffer starts behind this page.
+                // The buffer starts after this page.
                 *buffer = EventBuffer {
                     generation: buffer.generation + 1,
                     start: page.position,

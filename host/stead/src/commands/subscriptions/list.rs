@@ -114,8 +114,8 @@ async fn warn(session: &Session, statuses: &[SubscriptionStatus]) {
         session.screen.warning("some events have failed; `stead dead-letters` lists the reasons");
     }
     let behind = statuses.iter().filter(|status| status.is_paused || status.unsent_since.is_some());
-    retention::warn(session, |consumer| {
-        behind.clone().any(|status| status.subscription == consumer.id.as_str())
+    retention::warn(session, |subscription| {
+        behind.clone().any(|status| status.subscription == subscription.id.as_str())
     })
     .await;
 }

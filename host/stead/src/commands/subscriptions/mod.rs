@@ -93,7 +93,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         SubscriptionCommand::Show(target) => list::partitions(&session, &target.id).await,
         SubscriptionCommand::Pause(target) => {
             change(&session, &target.id, ("pause", "paused"), None).await?;
-            retention::warn(&session, |consumer| consumer.id == target.id).await;
+            retention::warn(&session, |subscription| subscription.id == target.id).await;
             Ok(())
         }
         SubscriptionCommand::Resume(target) => {

@@ -1,7 +1,7 @@
 //! Warns of subscriptions that can miss events, because the retention of their source drops events.
 
 use stead_api::DeployedType;
-use stead_model::EventConsumer;
+use stead_model::DeployedSubscription;
 
 use crate::{client::Request, client_flags::Session};
 
@@ -12,14 +12,14 @@ struct TypeList {
 
 /// Prints a warning for each selected subscription whose source drops events. The command has succeeded already, so
 /// nothing is printed if the types can't be listed.
-pub async fn warn(session: &Session, is_selected: impl Fn(&EventConsumer) -> bool) {
+pub async fn warn(session: &Session, is_selected: impl Fn(&DeployedSubscription) -> bool) {
     let action = "listing types";
     let response = session.admin.send(action, Request::get("/types")).await;
     let Ok(TypeList { types }) = response.and_then(|response| response.json(action)) else {
         return;
     };
-    for EventConsumer { id, source, .. } in
-        types.iter().flat_map(DeployedType::event_consumers).filter(is_selected)
+    for DeployedSubscription { id, source, .. } in
+        types.iter().flat_map(DeployedType::deployed_subscriptions).filter(is_selected)
     {
         let deployed = types.iter().find(|deployed| deployed.manifest.entity_type == source);
         if let Some(kept) =

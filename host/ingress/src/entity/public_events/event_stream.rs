@@ -5,6 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use http::StatusCode;
@@ -15,11 +16,14 @@ use tokio::sync::watch;
 use super::recent_events::{EncodedEvent, RETRY_DELAY, RecentEvents, query};
 use crate::{problem::Problem, server_sent_events::ServerSentEvent};
 
+/// How long the read of one partition may delay the others.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Where a client continues in each partition.
 pub type Positions = BTreeMap<PartitionId, FeedPosition>;
 
 /// Reads the events for one client.
-pub struct Follower {
+pub struct EventStream {
     service: Arc<dyn Service>,
     entity_type: EntityType,
     recent: watch::Receiver<RecentEvents>,
@@ -27,7 +31,7 @@ pub struct Follower {
     cursors: VecDeque<Cursor>,
     /// The events that were read and not sent.
     page: VecDeque<EncodedEvent>,
-    /// The positions of the events that were sent last, as texts.
+    /// The positions up to which all public events were sent, as texts.
     sent: BTreeMap<PartitionId, String>,
 }
 
@@ -43,10 +47,10 @@ enum Progress {
     Advanced,
     CaughtUp,
     /// The feed had no further events, or could not be read. It is read again after a delay.
-    Behind,
+    RetryLater,
 }
 
-impl Follower {
+impl EventStream {
     pub fn new(
         service: Arc<dyn Service>,
         entity_type: EntityType,
@@ -59,7 +63,7 @@ impl Follower {
         Self { service, entity_type, recent, cursors, page: VecDeque::new(), sent }
     }
 
-    /// The id with which the client continues behind the last event.
+    /// The id with which the client continues after the last event.
     pub fn id(&self) -> String {
         self.sent.values().map(String::as_str).collect::<Vec<_>>().join(".")
     }
@@ -70,6 +74,10 @@ impl Follower {
             if let Some((event, cursor)) = self.page.pop_front().zip(self.cursors.back()) {
                 self.sent.insert(cursor.partition, event.position.to_string());
                 return Ok(ServerSentEvent { id: Some(self.id()), data: Some(event.cloud_event) });
+            }
+            // The page may have ended with events that the client doesn't get.
+            if let Some(cursor) = self.cursors.back() {
+                self.sent.insert(cursor.partition, cursor.position.to_string());
             }
             self.read_or_wait().await?;
             // Another version of the type may have other public events.
@@ -82,7 +90,7 @@ impl Follower {
     /// Reads a page of the next partition that has one. If none has, waits for a change.
     async fn read_or_wait(&mut self) -> Result<(), Problem> {
         self.recent.mark_unchanged();
-        let mut is_behind = false;
+        let mut must_retry = false;
         for _ in 0..self.cursors.len() {
             let Some(mut cursor) = self.cursors.pop_front() else { break };
             let progress = self.read(&mut cursor).await;
@@ -90,10 +98,10 @@ impl Follower {
             match progress? {
                 Progress::Advanced => return Ok(()),
                 Progress::CaughtUp => {}
-                Progress::Behind => is_behind = true,
+                Progress::RetryLater => must_retry = true,
             }
         }
-        if is_behind || self.recent.changed().await.is_err() {
+        if must_retry || self.recent.changed().await.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
         }
         Ok(())
@@ -118,10 +126,12 @@ impl Follower {
             buffer.generation
         };
         let read = self.service.feed(query(cursor.partition, cursor.position, &self.entity_type));
-        let Ok(page) = read.await else { return Ok(Progress::Behind) };
+        let Ok(Ok(page)) = tokio::time::timeout(READ_TIMEOUT, read).await else {
+            return Ok(Progress::RetryLater);
+        };
         let page = page.ok_or_else(position_lost)?;
         if (cursor.position, cursor.confirmed_in) == (page.position, Some(generation)) {
-            return Ok(Progress::Behind);
+            return Ok(Progress::RetryLater);
         }
         (cursor.position, cursor.confirmed_in) = (page.position, Some(generation));
         self.page.extend(page.events.into_iter().map(EncodedEvent::from));

@@ -7,7 +7,7 @@ use crate::{
 
 /// A deployed subscription of any kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EventConsumer {
+pub struct DeployedSubscription {
     /// Identifies the subscription.
     pub id: SubscriptionId,
     /// The type whose events are sent.
@@ -29,7 +29,7 @@ pub enum Destination {
     ConsumerGroup(ConsumerGroup),
 }
 
-impl EventConsumer {
+impl DeployedSubscription {
     /// The destination as a text for operators.
     #[must_use]
     pub fn receiver(&self) -> &str {
