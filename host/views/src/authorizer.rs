@@ -10,6 +10,8 @@ use crate::definition::SYSTEM_PREFIX;
 
 /// The largest text, blob or row.
 const VALUE_BYTES_MAX: i32 = 1 << 20;
+/// The most memory of SQLite, for all views of the process. From a quarter of it on, SQLite's caches stop growing.
+pub const MEMORY_BYTES_MAX: i64 = 512 << 20;
 /// The longest statement.
 const STATEMENT_BYTES_MAX: i32 = 64 << 10;
 /// The most columns of a table or result. The time limit isn't checked within a row.
@@ -44,7 +46,8 @@ pub fn limit(database: &Connection) -> rusqlite::Result<()> {
     ] {
         database.set_limit(limit, value)?;
     }
-    Ok(())
+    database.pragma_update(None, "hard_heap_limit", MEMORY_BYTES_MAX)?;
+    database.pragma_update(None, "soft_heap_limit", MEMORY_BYTES_MAX / 4)
 }
 
 /// Refuses all statements beyond the rights, when they are prepared.

@@ -14,6 +14,7 @@ mod event_parameters;
 mod feed_consumer;
 mod live_query;
 mod planted_bug;
+mod quadratic_functions;
 mod query;
 mod read_your_writes;
 mod sql_text;

@@ -59,7 +59,8 @@ impl QueryRunner {
         };
         let result = connection.run(sql, parameters);
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < IDLE_CONNECTIONS_MAX {
+        // The cached statement of a failed query may hold much memory.
+        if idle.len() < IDLE_CONNECTIONS_MAX && result.is_ok() {
             idle.push(connection);
         }
         result
@@ -185,6 +186,10 @@ fn query_error(error: &rusqlite::Error) -> ViewError {
         Some(ErrorCode::OperationInterrupted) => {
             ViewError::TimeLimit(u64::try_from(QUERY_TIMEOUT.as_millis()).unwrap_or(u64::MAX))
         }
+        Some(ErrorCode::OutOfMemory) => ViewError::Unavailable(format!(
+            "the queries of this node need more than {} MiB of memory",
+            authorizer::MEMORY_BYTES_MAX >> 20
+        )),
         Some(
             ErrorCode::Unknown
             | ErrorCode::TooBig

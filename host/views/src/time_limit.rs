@@ -10,8 +10,10 @@ use std::{
 
 use rusqlite::Connection;
 
+use crate::quadratic_functions;
+
 /// The time is checked after this many instructions of SQLite, and not within a function.
-const INSTRUCTIONS_PER_CHECK: i32 = 1_000;
+const INSTRUCTIONS_PER_CHECK: i32 = 100;
 
 /// The time limit of a connection. Statements that exceed it fail with
 /// [`OperationInterrupted`](rusqlite::ErrorCode::OperationInterrupted).
@@ -31,6 +33,7 @@ impl TimeLimit {
             let end = *limit.lock().unwrap_or_else(PoisonError::into_inner);
             is_stopped.load(Ordering::Relaxed) || end.is_some_and(|end| Instant::now() >= end)
         };
+        quadratic_functions::limit(connection, is_over.clone())?;
         connection.progress_handler(INSTRUCTIONS_PER_CHECK, Some(is_over))?;
         Ok(Self { end })
     }

@@ -26,5 +26,6 @@ mod timers;
 mod topics;
 mod traces;
 mod versions;
+mod view_memory;
 mod webhooks;
 mod workflows;

@@ -78,6 +78,18 @@ async fn hostile_statements_are_refused_or_stopped() {
     assert!(matches!(bytes, Err(ViewError::ResultTooLarge(_))), "{bytes:?}");
     let endless = node.query(&format!("{ENDLESS} select max(i) as a from n")).await;
     assert!(matches!(endless, Err(ViewError::TimeLimit(_))), "{endless:?}");
+    let long = |length| format!("printf('%.*c', {length}, 'a')");
+    for function in ["instr", "ltrim", "unhex", "json_patch"] {
+        let slow = node
+            .query(&format!("select {function}({}, {} || 'b') as a", long(1_000_000), long(50_000)))
+            .await;
+        assert!(
+            matches!(&slow, Err(ViewError::Query(reason)) if reason.contains("too long")),
+            "{slow:?}"
+        );
+    }
+    let short = "select json_array(instr('äb', 'b'), replace('ab', 'a', 1), trim(null, 'a'), json_patch('{}', '[]')) as a";
+    assert_eq!(node.query(short).await.as_deref(), Ok(r#"[{"a":"[2,\"1b\",null,[]]"}]"#));
     // The view still works.
     assert_eq!(node.query("select sum(total) as t from sums").await.as_deref(), Ok(r#"[{"t":6}]"#));
 }
