@@ -21,7 +21,7 @@ pub struct SubscriptionControl {
     pub epoch: u32,
 }
 
-/// A change that an operator makes to a subscription.
+/// A change that an operator makes to a subscription. A time in the future counts as the time of the change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SubscriptionChange {
     /// Read no further events.
@@ -46,13 +46,13 @@ impl SubscriptionControl {
             SubscriptionChange::Pause => self.is_paused = true,
             SubscriptionChange::Resume => self.is_paused = false,
             SubscriptionChange::Reset(to) => {
-                self.since = Some(to.unwrap_or_default());
+                self.since = Some(to.unwrap_or_default().min(now));
                 // With the time, the epoch also exceeds epochs that were lost with a quorum of the metadata.
                 let seconds = u32::try_from(now.get() / 1_000).unwrap_or_default();
                 self.epoch = self.epoch.saturating_add(1).max(seconds);
             }
             SubscriptionChange::Skip(to) => {
-                self.since = self.since.or(declared_since).max(to.or(Some(now)))
+                self.since = self.since.or(declared_since).max(Some(to.unwrap_or(now).min(now)))
             }
         }
     }

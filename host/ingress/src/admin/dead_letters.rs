@@ -27,13 +27,23 @@ const CONCURRENT_RETRIES: usize = 32;
 #[serde(rename_all = "kebab-case")]
 pub struct DeadLetterList {
     dead_letters: Vec<DeadLetter>,
+    has_more: bool,
 }
 
 /// `GET /dead-letters`: the oldest dead letters of all entities.
 pub async fn list(State(admin): State<AdminState>) -> AdminResult<Json<DeadLetterList>> {
-    let letters = admin.service.dead_letters(None, COUNT_MAX).await;
-    let dead_letters = letters.map_err(|error| admin.call_problem(error))?;
-    Ok(Json(DeadLetterList { dead_letters }))
+    oldest(&admin, None).await.map(Json)
+}
+
+async fn oldest(
+    admin: &AdminState,
+    subscription: Option<SubscriptionId>,
+) -> AdminResult<DeadLetterList> {
+    let letters = admin.service.dead_letters(subscription, COUNT_MAX + 1).await;
+    let mut dead_letters = letters.map_err(|error| admin.call_problem(error))?;
+    let has_more = dead_letters.len() > COUNT_MAX;
+    dead_letters.truncate(COUNT_MAX);
+    Ok(DeadLetterList { dead_letters, has_more })
 }
 
 /// `POST /subscriptions/{type}/{name}/retry`: sends the dead letters of a subscription again.
@@ -42,8 +52,7 @@ pub async fn retry_all(
     Path((entity_type, name)): Path<(String, String)>,
 ) -> AdminResult<Json<Value>> {
     let of = SubscriptionId::from(format!("{entity_type}/{name}").as_str());
-    let letters = admin.service.dead_letters(Some(of), COUNT_MAX).await;
-    let letters = letters.map_err(|error| admin.call_problem(error))?;
+    let DeadLetterList { dead_letters: letters, has_more } = oldest(&admin, Some(of)).await?;
     let retries: Vec<_> = letters
         .iter()
         .filter_map(|letter| {
@@ -57,7 +66,7 @@ pub async fn retry_all(
     let results = stream::iter(retries).buffer_unordered(CONCURRENT_RETRIES).try_collect().await;
     let results: Vec<bool> = results.map_err(|error| admin.call_problem(error))?;
     let retried = results.into_iter().filter(|existed| *existed).count();
-    Ok(Json(json!({ "retried": retried, "has-more": letters.len() == COUNT_MAX })))
+    Ok(Json(json!({ "retried": retried, "has-more": has_more })))
 }
 
 /// `POST /entities/{type}/{id}/dead-letters/{letter}/retry`: sends a message of the entity again.

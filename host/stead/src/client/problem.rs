@@ -115,6 +115,7 @@ impl Problem {
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
                 ExitCode::Unavailable
             }
+            _ if self.text_member("code") == Some("query-timeout") => ExitCode::Failed,
             StatusCode::GATEWAY_TIMEOUT | StatusCode::BAD_GATEWAY => ExitCode::OutcomeUnknown,
             _ => ExitCode::Failed,
         }
@@ -195,6 +196,7 @@ mod tests {
             (503, "unavailable", ExitCode::Unavailable),
             (507, "disk-full", ExitCode::Unavailable),
             (504, "deadline-passed", ExitCode::Unavailable),
+            (504, "query-timeout", ExitCode::Failed),
             (504, "outcome-unknown", ExitCode::OutcomeUnknown),
             (500, "entity-failed", ExitCode::GuestFailed),
             (500, "replay-failed", ExitCode::GuestFailed),

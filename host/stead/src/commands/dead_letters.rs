@@ -28,6 +28,7 @@ pub struct Args {
 #[serde(rename_all = "kebab-case")]
 struct DeadLetterList {
     dead_letters: Vec<DeadLetter>,
+    has_more: bool,
 }
 
 /// Lists the dead letters, sends one again, or drops one.
@@ -60,7 +61,7 @@ async fn list(session: &Session) -> Result<(), CliError> {
     if screen.json {
         return screen.document(&response.body);
     }
-    let DeadLetterList { dead_letters } = response.json(action)?;
+    let DeadLetterList { dead_letters, has_more } = response.json(action)?;
     if dead_letters.is_empty() {
         screen.detail("there are no dead letters");
         return Ok(());
@@ -85,5 +86,11 @@ async fn list(session: &Session) -> Result<(), CliError> {
             escape_controls(&letter.reason),
         ]);
     }
-    screen.table(&table)
+    screen.table(&table)?;
+    if has_more {
+        screen.warning(
+            "there are more dead letters; `stead subscriptions` counts those of subscriptions",
+        );
+    }
+    Ok(())
 }

@@ -64,16 +64,19 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         screen.detail("there are no views; `stead deploy FILE.sql` creates one");
         return Ok(());
     }
-    let mut table = Table::new(["view", "state", "events", "queries", "problem"]);
+    let mut table =
+        Table::new(["view", "state", "events", "ignored entities", "queries", "problem"]);
     for view in views {
         table.add_row([
             view.name.to_string(),
             match (view.state, view.next_version) {
                 (ViewState::Building, _) => "building".into(),
+                (ViewState::Ready, None) if view.problem.is_some() => "incomplete".into(),
                 (ViewState::Ready, None) => "ready".into(),
                 (ViewState::Ready, Some(_)) => "ready; a new version is being built".into(),
             },
             format_count(view.events),
+            format_count(view.failed_entities),
             escape_controls(&view.queries.join(", ")),
             escape_controls(&view.problem.unwrap_or_default()),
         ]);

@@ -39,7 +39,7 @@ enum SubscriptionCommand {
         #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
         to: Option<TimestampMs>,
     },
-    /// Skip the events that were not sent yet
+    /// Skip the events that were not read yet. Events in progress and parked events are still sent
     Skip {
         #[command(flatten)]
         target: Target,
@@ -103,7 +103,15 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
             change(&session, &target.id, ("reset", "reset"), *to).await
         }
         SubscriptionCommand::Skip { target, to } => {
-            change(&session, &target.id, ("skip", "skipped"), *to).await
+            change(&session, &target.id, ("skip", "skipped"), *to).await?;
+            let statuses = list::statuses_of(&session, &target.id).await.unwrap_or_default();
+            let left: u64 = statuses.iter().map(|status| status.unaccepted + status.parked).sum();
+            if left > 0 {
+                session
+                    .screen
+                    .warning(format_args!("{left} events were read already, and are still sent"));
+            }
+            Ok(())
         }
         SubscriptionCommand::Retry(target) => retry(&session, &target.id).await,
     }
