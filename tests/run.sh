@@ -83,6 +83,8 @@ done
 
 step "lints"
 cargo clippy --workspace --all-targets --locked -- --deny warnings
+# The product lacks the features that tests enable. That of tokio stays, so that dependencies are checked once.
+cargo clippy --package stead --features tokio/test-util --locked -- --deny warnings
 (cd samples && cargo clippy --workspace --all-targets --locked -- --deny warnings)
 
 step "documentation"

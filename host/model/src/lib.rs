@@ -25,7 +25,6 @@ mod message;
 mod outcome;
 mod outgoing_request;
 mod partitioning;
-#[cfg(feature = "simulation")]
 mod random;
 mod request;
 mod request_id;
@@ -61,7 +60,6 @@ pub use message::{Message, MessageResult};
 pub use outcome::{Event, Lifecycle, Outcome, Rejection};
 pub use outgoing_request::{OutgoingRequest, Receiver};
 pub use partitioning::{PartitionCount, PartitionCountError};
-#[cfg(feature = "simulation")]
 pub use random::Random;
 pub use request::{Command, EntityRequest, Query, Sender};
 pub use request_id::{RequestDigest, RequestId, RequestIdError};

@@ -1,4 +1,4 @@
-//! The seeded random generator of tests and simulations: SplitMix64 (Steele, Lea and
+//! A seeded random generator, for jitter and for tests: SplitMix64 (Steele, Lea and
 //! Flood 2014). Equal seeds give equal runs.
 
 use std::{ops::Range, time::Duration};
