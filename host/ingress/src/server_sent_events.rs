@@ -14,6 +14,8 @@ use tokio::sync::watch;
 use crate::{problem::Problem, server::Phase};
 
 const MEDIA_TYPE: &str = "text/event-stream";
+/// The largest event that is copied into one buffer.
+const COPIED_BYTES_MAX: usize = 4 << 10;
 /// After this time without an event, a comment shows that the connection still works.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -49,7 +51,7 @@ pub fn response(
             event = events.next() => Some(event?),
             () = tokio::time::sleep(HEARTBEAT_INTERVAL) => None,
         };
-        let (parts, is_end) = match event {
+        let (parts, is_end): (Vec<Bytes>, _) = match event {
             Some(Ok(ServerSentEvent { id, data })) => {
                 let id = id.map(|id| Bytes::from(format!("id: {id}\n")));
                 let data = data.map(|json| [Bytes::from("data: "), json, "\n".into()]);
@@ -62,6 +64,9 @@ pub fn response(
             ),
             None => (vec![":\n\n".into()], false),
         };
+        // Each part is an HTTP chunk. Large data stays a part of its own, because many clients share its memory.
+        let is_small = parts.iter().map(Bytes::len).sum::<usize>() <= COPIED_BYTES_MAX;
+        let parts = if is_small { vec![parts.concat().into()] } else { parts };
         let next = (!is_end).then_some((events, phase));
         Some((stream::iter(parts.into_iter().map(Ok::<Bytes, Infallible>)), next))
     });

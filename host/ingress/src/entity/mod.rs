@@ -88,6 +88,8 @@ struct Ingress {
     /// Limits the clients that follow events.
     event_followers: Arc<Semaphore>,
     recent_events: public_events::RecentEventsByType,
+    /// Limits the reads for clients that follow events and are behind.
+    feed_reads: Arc<Semaphore>,
     /// Limits the consumers that wait for events.
     consumers: Semaphore,
     /// Whether all clients are on this machine.
@@ -116,6 +118,7 @@ impl Ingress {
             followers,
             consumers,
             recent_events: Default::default(),
+            feed_reads: Arc::new(Semaphore::new(public_events::FEED_READS_MAX)),
             event_followers,
             is_loopback,
         }

@@ -9,9 +9,10 @@ use std::{
 };
 
 use http::StatusCode;
-use stead_api::Service;
+use stead_api::{FeedPage, Service};
 use stead_model::{EntityType, FeedPosition, PartitionId};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::recent_events::{EncodedEvent, RETRY_DELAY, RecentEvents, query};
 use crate::{problem::Problem, server_sent_events::ServerSentEvent};
@@ -27,6 +28,8 @@ pub struct EventStream {
     service: Arc<dyn Service>,
     entity_type: EntityType,
     recent: watch::Receiver<RecentEvents>,
+    /// Limits the reads of feeds, for all clients together.
+    feed_reads: Arc<Semaphore>,
     /// The partitions take turns. The last cursor is that of `page`.
     cursors: VecDeque<Cursor>,
     /// The events that were read and not sent.
@@ -55,12 +58,13 @@ impl EventStream {
         service: Arc<dyn Service>,
         entity_type: EntityType,
         recent: watch::Receiver<RecentEvents>,
+        feed_reads: Arc<Semaphore>,
         positions: Positions,
     ) -> Self {
         let sent = positions.iter().map(|(id, position)| (*id, position.to_string())).collect();
         let cursor = |(partition, position)| Cursor { partition, position, confirmed_in: None };
         let cursors = positions.into_iter().map(cursor).collect();
-        Self { service, entity_type, recent, cursors, page: VecDeque::new(), sent }
+        Self { service, entity_type, recent, feed_reads, cursors, page: VecDeque::new(), sent }
     }
 
     /// The id with which the client continues after the last event.
@@ -107,6 +111,18 @@ impl EventStream {
         Ok(())
     }
 
+    /// Reads a page from the journal. `None` if that is not possible at present.
+    async fn read_feed(&self, cursor: Cursor) -> Option<Result<FeedPage, Problem>> {
+        let (service, reads) = (Arc::clone(&self.service), Arc::clone(&self.feed_reads));
+        let query = query(cursor.partition, cursor.position, &self.entity_type);
+        // A task releases the permit even if the client stops reading. It is aborted if the client leaves.
+        let read = AbortOnDropHandle::new(tokio::spawn(async move {
+            let _permit = reads.acquire().await.ok()?;
+            tokio::time::timeout(READ_TIMEOUT, service.feed(query)).await.ok()?.ok()
+        }));
+        Some(read.await.ok()??.ok_or_else(position_lost))
+    }
+
     async fn read(&mut self, cursor: &mut Cursor) -> Result<Progress, Problem> {
         let generation = {
             let recent = self.recent.borrow();
@@ -125,11 +141,10 @@ impl EventStream {
             }
             buffer.generation
         };
-        let read = self.service.feed(query(cursor.partition, cursor.position, &self.entity_type));
-        let Ok(Ok(page)) = tokio::time::timeout(READ_TIMEOUT, read).await else {
+        let Some(page) = self.read_feed(*cursor).await else {
             return Ok(Progress::RetryLater);
         };
-        let page = page.ok_or_else(position_lost)?;
+        let page = page?;
         if (cursor.position, cursor.confirmed_in) == (page.position, Some(generation)) {
             return Ok(Progress::RetryLater);
         }

@@ -30,6 +30,8 @@ use crate::{
 const PREFIX: &str = "/events/";
 /// The most clients that follow events on a node.
 pub const FOLLOWERS_MAX: usize = 2_048;
+/// The most concurrent reads for clients that are behind. Each takes a thread.
+pub const FEED_READS_MAX: usize = 4;
 
 /// The type that a path names. `None` if it is another path.
 pub fn type_in_path(path: &str) -> Option<&str> {
@@ -61,7 +63,13 @@ pub async fn follow<B>(
     })?;
     let positions = start(&**service, &entity_type, request).await?;
     let recent = ingress.recent_events.subscribe(service, &entity_type);
-    let event_stream = EventStream::new(Arc::clone(service), entity_type, recent, positions);
+    let event_stream = EventStream::new(
+        Arc::clone(service),
+        entity_type,
+        recent,
+        Arc::clone(&ingress.feed_reads),
+        positions,
+    );
     // Otherwise, a client that is disconnected before the first event would miss it.
     let first = ServerSentEvent { id: Some(event_stream.id()), data: None };
     let rest = stream::unfold(event_stream, |mut event_stream| async {
