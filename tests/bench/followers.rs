@@ -118,12 +118,11 @@ async fn measure_subject(data: &Path, extent: Extent, subject: Subject) -> Vec<F
         )
         .reference(format!("without these, {}", quantiles(&mut alone))),
         Figure::new(
-            format!("memory for {CLIENTS} clients that follow {name}"),
-            format!("{:.0} MiB", (with_stuck - before) / MIB),
+            format!("the node's memory with {CLIENTS} clients that follow {name}"),
+            format!("{:.0} MiB", with_stuck / MIB),
         )
         .reference(format!(
-            "without the {CLIENTS_NOT_READING}, {:.0} MiB",
-            (with_readers - before) / MIB
+            "without the {CLIENTS_NOT_READING}, {:.0} MiB; without any, {:.0} MiB", with_readers / MIB, before / MIB
         )),
     ]
 }

@@ -90,6 +90,8 @@ struct Ingress {
     recent_events: public_events::RecentEventsByType,
     /// Limits the reads for clients that follow events and are behind.
     feed_reads: Arc<Semaphore>,
+    /// Limits the clients that look for the ends of the feeds.
+    live_starts: Semaphore,
     /// Limits the consumers that wait for events.
     consumers: Semaphore,
     /// Whether all clients are on this machine.
@@ -118,6 +120,7 @@ impl Ingress {
             followers,
             consumers,
             recent_events: Default::default(),
+            live_starts: Semaphore::new(public_events::LIVE_STARTS_MAX),
             feed_reads: Arc::new(Semaphore::new(public_events::FEED_READS_MAX)),
             event_followers,
             is_loopback,

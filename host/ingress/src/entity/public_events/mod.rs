@@ -6,11 +6,11 @@
 mod event_stream;
 mod recent_events;
 
-use std::{ops::RangeInclusive, sync::Arc};
+use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future, stream};
 use http::{Method, Request, Response, StatusCode};
-use stead_api::{CallError, FeedQuery, Service};
+use stead_api::{CallError, FeedQuery};
 use stead_model::{EntityType, FeedPosition, PartitionId};
 
 pub use self::recent_events::RecentEventsByType;
@@ -32,6 +32,9 @@ const PREFIX: &str = "/events/";
 pub const FOLLOWERS_MAX: usize = 2_048;
 /// The most concurrent reads for clients that are behind. Each takes a thread.
 pub const FEED_READS_MAX: usize = 4;
+/// The most clients with `start=now` that look for the ends of the feeds at once, and how long others wait for that.
+pub const LIVE_STARTS_MAX: usize = 2;
+const LIVE_START_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The type that a path names. `None` if it is another path.
 pub fn type_in_path(path: &str) -> Option<&str> {
@@ -61,7 +64,7 @@ pub async fn follow<B>(
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-followers", detail)
             .retry_after_ms(1_000)
     })?;
-    let positions = start(&**service, &entity_type, request).await?;
+    let positions = start(ingress, &entity_type, request).await?;
     let recent = ingress.recent_events.subscribe(service, &entity_type);
     let event_stream = EventStream::new(
         Arc::clone(service),
@@ -86,10 +89,11 @@ pub async fn follow<B>(
 
 /// Where a request starts reading.
 async fn start<B>(
-    service: &dyn Service,
+    ingress: &Ingress,
     entity_type: &EntityType,
     request: &Request<B>,
 ) -> Result<Positions, Problem> {
+    let service = &ingress.service;
     let malformed = |detail: String| Problem::bad_request("malformed-argument", detail);
     let (mut after, mut partitions) = (None, 0..=service.node_status().partitions - 1);
     let mut is_live = false;
@@ -124,6 +128,13 @@ async fn start<B>(
     if !is_live {
         return Ok(partitions.map(|partition| (partition, FeedPosition::default())).collect());
     }
+    let permit = tokio::time::timeout(LIVE_START_TIMEOUT, ingress.live_starts.acquire()).await;
+    let _permit = permit.map_err(|_| {
+        service_errors::call_problem(
+            CallError::unavailable("too many clients connect at once"),
+            &[],
+        )
+    })?;
     let ends = partitions.map(async |partition| {
         let end = FeedQuery {
             needs_read_index: true,
