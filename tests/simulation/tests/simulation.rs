@@ -9,10 +9,10 @@ use stead_simulation::{PlantedBug, RunOptions, check_engine_crash, find_bug, run
 const BUG_SEEDS: Range<u64> = 1..301;
 /// Seeds that have found a bug. They are tried first, because these bugs need a long search from seed 1.
 const FINDING_SEEDS: [(&str, u64); 4] = [
-    ("failed-replica-keeps-running", 23),
-    ("proposal-term-ignored", 193),
+    ("failed-replica-keeps-running", 152),
+    ("proposal-term-ignored", 41),
     ("read-index-without-quorum", 92),
-    ("vote-not-durable", 59),
+    ("vote-not-durable", 354),
 ];
 
 fn variable(name: &str) -> Option<u64> {
