@@ -351,11 +351,16 @@ impl Cluster {
     /// how long that took.
     ///
     /// # Panics
-    /// If it takes more than two minutes.
+    /// If no replica moves for two minutes. Late in a soak, moving all replicas takes longer than that.
     pub async fn wait_stable(&self) -> Duration {
         let start = Instant::now();
+        let (mut deadline, mut seen) = (start + CHANGE_TIMEOUT, std::collections::BTreeSet::new());
         while let Some(status) = self.find_unstable().await {
-            self.check_deadline(start + CHANGE_TIMEOUT, "the cluster is stable", &status);
+            let nodes = status.iter().flat_map(|status| &status.nodes);
+            if seen.insert(nodes.map(|node| node.voter_count).collect::<Vec<_>>()) {
+                deadline = Instant::now() + CHANGE_TIMEOUT;
+            }
+            self.check_deadline(deadline, "the cluster is stable", &status);
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         start.elapsed()
