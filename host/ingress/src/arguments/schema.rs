@@ -9,6 +9,8 @@ use crate::json;
 
 /// How deep references and alternatives are followed. A guest's schema may refer to itself.
 const DEPTH_MAX: usize = 16;
+/// How many parts of a schema are visited for its fields, and for each field. References can make them exponentially many.
+const VISITS_MAX: usize = 2_000;
 
 /// The known fields of an argument.
 #[derive(Debug, Default)]
@@ -34,10 +36,10 @@ impl Fields {
             return Self::default();
         };
         let mut properties = HashMap::new();
-        collect(&root, &root, &mut properties, DEPTH_MAX);
+        collect(&root, &root, &mut properties, DEPTH_MAX, &mut 0);
         let fields = properties.into_iter().map(|(name, schema)| {
             let mut types = ValueTypes::default();
-            types.add(&root, schema, DEPTH_MAX);
+            types.add(&root, schema, DEPTH_MAX, &mut 0);
             (name.to_owned(), types)
         });
         Self(fields.collect())
@@ -74,13 +76,15 @@ fn collect<'a>(
     schema: &'a Value,
     properties: &mut HashMap<&'a str, &'a Value>,
     depth: usize,
+    visits: &mut usize,
 ) {
-    let Some(depth) = depth.checked_sub(1) else { return };
+    *visits += 1;
+    let Some(depth) = depth.checked_sub(1).filter(|_| *visits <= VISITS_MAX) else { return };
     if let Some(own) = schema.get("properties").and_then(Value::as_object) {
         properties.extend(own.iter().map(|(name, schema)| (name.as_str(), schema)));
     }
     for schema in subschemas(root, schema) {
-        collect(root, schema, properties, depth);
+        collect(root, schema, properties, depth, visits);
     }
 }
 
@@ -101,8 +105,9 @@ fn subschemas<'a>(root: &'a Value, schema: &'a Value) -> impl Iterator<Item = &'
 impl ValueTypes {
     /// Adds the types that a schema allows. `allOf` is treated like `anyOf`: usually only one of
     /// its parts has a type.
-    fn add(&mut self, root: &Value, schema: &Value, depth: usize) {
-        let Some(depth) = depth.checked_sub(1) else { return };
+    fn add(&mut self, root: &Value, schema: &Value, depth: usize, visits: &mut usize) {
+        *visits += 1;
+        let Some(depth) = depth.checked_sub(1).filter(|_| *visits <= VISITS_MAX) else { return };
         match schema.get("type") {
             Some(Value::String(name)) => self.allow(name),
             Some(Value::Array(names)) => {
@@ -114,10 +119,10 @@ impl ValueTypes {
         let listed = schema.get("enum").and_then(Value::as_array).into_iter().flatten();
         constants.chain(listed).for_each(|value| self.allow_type_of(value));
         if let Some(items) = schema.get("items") {
-            self.items.get_or_insert_default().add(root, items, depth);
+            self.items.get_or_insert_default().add(root, items, depth, visits);
         }
         for schema in subschemas(root, schema) {
-            self.add(root, schema, depth);
+            self.add(root, schema, depth, visits);
         }
     }
 
@@ -218,6 +223,14 @@ fn is_number(text: &str, allows_fractions: bool) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Such a schema kept a thread of the ingress busy for good.
+    #[test]
+    fn schema_with_many_references_to_itself_is_read() {
+        let root = serde_json::json!({"$ref": "#"});
+        let schema = serde_json::json!({"anyOf": vec![&root; 50], "properties": {"a": root}});
+        assert!(Fields::from_schema(Some(&schema.to_string())).has("a"));
+    }
 
     const SCHEMA: &str = r##"{
         "$defs": {
