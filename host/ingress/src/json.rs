@@ -121,6 +121,26 @@ pub fn check(bytes: &[u8]) -> Result<(), JsonError> {
     Ok(serde_json::from_str::<IgnoredAny>(text).map(|_| ())?)
 }
 
+/// Whether valid JSON has more than `depth_max` levels of arrays and objects.
+pub fn is_deeper_than(json: &[u8], depth_max: usize) -> bool {
+    if json.len() <= 2 * depth_max {
+        return false;
+    }
+    let (mut bytes, mut depth, mut is_in_string) = (json.iter(), 0_usize, false);
+    while depth <= depth_max
+        && let Some(byte) = bytes.next()
+    {
+        match byte {
+            b'\\' => drop(bytes.next()),
+            b'"' => is_in_string = !is_in_string,
+            b'[' | b'{' if !is_in_string => depth += 1,
+            b']' | b'}' if !is_in_string => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+    }
+    depth > depth_max
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

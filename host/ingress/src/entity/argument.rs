@@ -10,8 +10,28 @@ use crate::{
     request_body::BufferedBody,
 };
 
+/// The parsers of some languages would overflow their stack, which discards the instance with all its entities.
+const DEPTH_MAX: usize = 64;
+
 /// Builds the argument. `path_fields` are the parameters of a custom route.
 pub fn build(
+    operation: &OperationEntry,
+    path_fields: Vec<Field>,
+    query: Option<&str>,
+    body: BufferedBody,
+) -> Result<BufferedBody, Problem> {
+    let argument = combine(operation, path_fields, query, body)?;
+    let may_be_parsed = operation.takes_json || operation.request_type.is_empty();
+    if may_be_parsed && json::is_deeper_than(&argument.bytes, DEPTH_MAX) {
+        return Err(Problem::bad_request(
+            "malformed-body",
+            format!("the JSON has more than {DEPTH_MAX} levels"),
+        ));
+    }
+    Ok(argument)
+}
+
+fn combine(
     operation: &OperationEntry,
     path_fields: Vec<Field>,
     query: Option<&str>,

@@ -45,9 +45,10 @@ async fn malformed_json_is_refused_with_position() {
         let closed = !body.starts_with("[[");
         assert_eq!(response.status, if closed { 200 } else { 400 }, "{body}");
     }
-    let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
-    let response = post(at, "/entities/cart/1/add-item", &deep).await;
-    assert_eq!(response.status, 200, "depth is the entity's to judge; here it must not hurt");
+    for (depth, status) in [(64, 200), (65, 400), (100_000, 400)] {
+        let deep = format!(r#"{}"\"[{{"{}"#, "[".repeat(depth), "]".repeat(depth));
+        assert_eq!(post(at, "/entities/cart/1/add-item", &deep).await.status, status, "{depth}");
+    }
 }
 
 #[tokio::test]
