@@ -110,7 +110,7 @@ pub enum GuestFault {
     Stack,
     /// The outcome, reply or snapshot is over a size limit. The instance is sound, but the
     /// entity may have changed its state without an event.
-    #[error("the entity's code returned more than its limit: {0}")]
+    #[error("the entity's code returned an invalid result: {0}")]
     OutputTooLarge(String),
     /// The host failed, not the guest: for example, no instance could be created.
     #[error("the host could not run the entity's code: {0}")]
