@@ -1,0 +1,29 @@
+"""Builds a component: `python -m stead.build MODULE OUTPUT`."""
+
+import subprocess
+import sys
+import sysconfig
+import tempfile
+from pathlib import Path
+
+
+def build(module: str, output: Path) -> int:
+    # A native import reports errors sooner, and with the real paths.
+    if subprocess.call([sys.executable, "-B", "-c", f"import {module}"]):
+        return 1
+    package = Path(__file__).parent
+    output.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory() as directory:
+        # componentize-py looks for the resource in a module with the name of its interface.
+        Path(directory, "guest.py").write_text(f"from stead._guest import Entity, Guest, load\nload({module!r})\n")
+        paths = dict.fromkeys([directory, ".", str(package.parent), sysconfig.get_path("purelib")])
+        return subprocess.call([
+            Path(sysconfig.get_path("scripts"), "componentize-py"),
+            *("--quiet", "--world", "entity-type", "--wit-path", package / "entity.wit"),
+            *("componentize", "guest", "--output", output),
+            *(f"--python-path={path}" for path in paths),
+        ])
+
+
+if __name__ == "__main__":
+    sys.exit(build(sys.argv[1], Path(sys.argv[2])) if len(sys.argv) == 3 else __doc__)
