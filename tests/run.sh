@@ -2,8 +2,8 @@
 # Checks the format, lints, documentation, manifests and all tests.
 #
 # Installs what it needs besides Rust: two compilation targets, cargo-component (once; about three
-# minutes on two cores), Python packages that check deploy/, tools for components in JavaScript and
-# Python, and Debian packages for network namespaces. The latter need root, and so do the tests of
+# minutes on two cores), Python packages that check deploy/, the compilers and clients of
+# tools.sh, and Debian packages for network namespaces. The latter need root, and so do the tests of
 # cut networks. STEAD_NO_NAMESPACES=1 skips them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -43,7 +43,7 @@ cargo_component() {
 }
 
 manifests() { bash tests/manifests.sh; }
-guest_tools() { bash tests/guest_tools.sh; }
+tools() { bash tests/tools.sh; }
 
 # All tests are run by `--workspace` commands with the same targets: another selection of packages
 # has other features, and would build most crates again. `--tests` includes unit tests, except those of
@@ -74,12 +74,15 @@ if ! has curl jq; then # The guides use them.
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends curl jq
 fi
 start manifests 0 manifests
-start guest-tools 0 guest_tools
+start tools 0 tools
 
 step "format"
 for workspace in . samples tests/guests; do
     (cd "$workspace" && cargo fmt --all --check)
 done
+
+unformatted=$(gofmt -l guest-sdk/go samples/*/*.go tests/guests/*/*.go)
+[ -z "$unformatted" ] || { echo "run gofmt -w $unformatted" >&2; exit 1; }
 
 step "lints"
 cargo clippy --workspace --all-targets --locked -- --deny warnings
@@ -92,14 +95,15 @@ RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked
 
 step "build"
 workspace_tests --no-run
-for workspace in samples tests/guests; do
-    # As tests/guest_builder does it, so that the tests find the components.
-    (cd "$workspace" &&
-        cargo build --release --locked --target wasm32-wasip2 --target-dir "$guests")
+# As tests/guest_builder does it, so that the tests find the components. Built together, the guests would get other features.
+build_guests() { cargo build --release --locked --target wasm32-wasip2 --target-dir "$guests" "$@"; }
+(cd samples && build_guests)
+for manifest in tests/guests/*/Cargo.toml; do
+    (cd "${manifest%/*}" && build_guests)
 done
 finish cargo-component 1
 finish manifests 1
-finish guest-tools 1
+finish tools 1
 
 step "tests"
 start cpu-bound-tests 19 cpu_bound_tests

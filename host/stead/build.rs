@@ -1,4 +1,4 @@
-//! Embeds the project template and the SDK's sources, so that `stead new` works offline.
+//! Embeds the project templates and the SDKs' sources, so that `stead new` works offline.
 
 use std::{
     env, fs,
@@ -10,9 +10,9 @@ fn main() -> std::io::Result<()> {
     let crate_directory = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it")).join("embedded.rs");
     let mut file = fs::File::create(out)?;
-    embed(&mut file, "TEMPLATE", &crate_directory.join("templates/rust"), &["."])?;
-    let sdk = crate_directory.join("../../guest-sdk/rust");
-    embed(&mut file, "SDK", &sdk, &["Cargo.toml", "src", "macros", "wit"])
+    embed(&mut file, "TEMPLATES", &crate_directory.join("templates"), &["."])?;
+    let parts = ["rust/Cargo.toml", "rust/src", "rust/macros", "js", "python", "go", "c"];
+    embed(&mut file, "SDKS", &crate_directory.join("../../guest-sdk"), &parts)
 }
 
 /// Writes a constant with the path and contents of each file in `parts` of `root`.
@@ -43,7 +43,7 @@ fn collect(path: &Path, found: &mut Vec<PathBuf>) -> std::io::Result<()> {
     }
     for entry in fs::read_dir(path)? {
         let path = entry?.path();
-        let skipped = ["target", "Cargo.lock", ".git"];
+        let skipped = ["target", "Cargo.lock", ".git", "node_modules", "__pycache__"];
         if !path.file_name().is_some_and(|name| skipped.iter().any(|skipped| name == *skipped)) {
             collect(&path, found)?;
         }

@@ -9,7 +9,6 @@ use stead_tests::{cluster::Cluster, node::Node};
 
 use crate::{
     Extent,
-    memory::resident_bytes,
     report::{Figure, MIB, median, range},
     stead_bench::{deploy_recorder, number, record, start_node},
 };
@@ -30,14 +29,14 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
         figures.push(load(&cluster, &standalone, clients, false, extent).await);
     }
     figures.push(load(&cluster, &standalone, 256, true, extent).await);
-    let resident = cluster.running().map(|node| resident_bytes(node.pid()) / MIB);
+    let resident = cluster.running().map(|node| node.resident_bytes() / MIB);
     let resident: Vec<f64> = resident.collect();
     figures.push(
         Figure::new(
             "memory of each of three nodes, after that load",
             format!("{:.0} MiB ({} MiB)", median(&resident), range(&resident)),
         )
-        .reference(format!("standalone, {:.0} MiB", resident_bytes(standalone.pid()) / MIB)),
+        .reference(format!("standalone, {:.0} MiB", standalone.resident_bytes() / MIB)),
     );
     figures
 }
@@ -117,8 +116,7 @@ async fn idle(cluster: &Cluster, standalone: &Node) -> Vec<Figure> {
     let shares: Vec<f64> = shares.collect();
     let (of_standalone, of_three) = shares.split_last().expect("there are four");
     let greatest = of_three.iter().copied().fold(0.0, f64::max);
-    let resident: Vec<f64> =
-        cluster.running().map(|node| resident_bytes(node.pid()) / MIB).collect();
+    let resident: Vec<f64> = cluster.running().map(|node| node.resident_bytes() / MIB).collect();
     vec![
         Figure::new(
             "three nodes with nothing to do, 12 partitions",
@@ -130,7 +128,7 @@ async fn idle(cluster: &Cluster, standalone: &Node) -> Vec<Figure> {
             "memory of each of three nodes, empty",
             format!("{:.0} MiB ({} MiB)", median(&resident), range(&resident)),
         )
-        .reference(format!("standalone, {:.0} MiB", resident_bytes(standalone.pid()) / MIB)),
+        .reference(format!("standalone, {:.0} MiB", standalone.resident_bytes() / MIB)),
     ]
 }
 

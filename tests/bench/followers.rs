@@ -21,7 +21,6 @@ use tokio::{
 
 use crate::{
     Extent,
-    memory::resident_bytes,
     report::{Figure, MIB, quantiles},
     stead_bench::start_node,
 };
@@ -85,7 +84,7 @@ async fn measure_subject(data: &Path, extent: Extent, subject: Subject) -> Vec<F
         rows.status == 200 && rows.text().contains("serial-0")
     })
     .await;
-    let before = resident_bytes(node.pid());
+    let before = node.resident_bytes();
     let (sender, mut received) = mpsc::unbounded_channel();
     let current = Arc::new(AtomicU64::new(0));
     let readers = (0..CLIENTS - CLIENTS_NOT_READING).map(|_| {
@@ -98,7 +97,7 @@ async fn measure_subject(data: &Path, extent: Extent, subject: Subject) -> Vec<F
     // The first change comes when all clients are connected.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let mut alone = delays(&node, &mut received, &current, 1..changes).await;
-    let with_readers = resident_bytes(node.pid());
+    let with_readers = node.resident_bytes();
     let mut stuck = Vec::new();
     for _ in 0..CLIENTS_NOT_READING {
         stuck.push(follow(node.ingress, &unread_path).await);
@@ -106,7 +105,7 @@ async fn measure_subject(data: &Path, extent: Extent, subject: Subject) -> Vec<F
     // They fill the buffers of their connections.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let mut beside = delays(&node, &mut received, &current, changes..2 * changes).await;
-    let with_stuck = resident_bytes(node.pid());
+    let with_stuck = node.resident_bytes();
     readers.iter().for_each(tokio::task::JoinHandle::abort);
     vec![
         Figure::new(

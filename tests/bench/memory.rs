@@ -19,7 +19,7 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
         ("STEAD_MEMORY_STORE_CACHES", "16MiB"),
     ];
     let node = start_node(&directory.join("data"), &settings).await;
-    let before = resident_bytes(node.pid());
+    let before = node.resident_bytes();
     let entities = extent.many.to_string();
     let arguments = ["--entities", &entities, "--clients", "64", "--warmup", "0s"];
     let rest = ["--duration", "1s", "--prepare", r#"record={"serial": "1"}"#];
@@ -29,7 +29,7 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     let status = node.status().await;
     let active = status.active_entities;
     assert!(active >= extent.many, "{active} entities are active\n{}", node.log_tail());
-    let entity_bytes = (resident_bytes(node.pid()) - before) / active as f64;
+    let entity_bytes = (node.resident_bytes() - before) / active as f64;
     let guest_bytes = status.guest_memory_bytes as f64 / active as f64;
     let million_gib = entity_bytes * 1e6 / GIB;
     vec![
@@ -43,14 +43,4 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
         .reference(format!("resident before: {:.0} MiB", before / f64::from(1 << 20)))
         .budget("1,000,000 in ≤ 1 GiB", million_gib <= 1.0),
     ]
-}
-
-/// The resident memory of a process.
-pub fn resident_bytes(process: u32) -> f64 {
-    let status =
-        std::fs::read_to_string(format!("/proc/{process}/status")).expect("a running process");
-    let line =
-        status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("the resident size");
-    let kib: f64 = line.trim().trim_end_matches(" kB").parse().expect("a number");
-    kib * 1024.0
 }

@@ -16,7 +16,6 @@ use tokio::sync::watch;
 
 use crate::{
     Extent,
-    memory::resident_bytes,
     message_latency::{latencies, receiver},
     report::{Figure, quantiles},
     stead_bench::{deploy_recorder, now_ms},
@@ -76,14 +75,14 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     };
     let callers = (start(&paused), start(&others));
     tokio::time::sleep(pause / 4).await;
-    let memory = resident_bytes(running.node(0).pid());
+    let memory = running.node(0).resident_bytes();
     let frozen_at = now_ms();
     running.node(frozen).signal("STOP");
     let (mut memory_max, mut pending_max) = (memory, 0);
     let deadline = Instant::now() + pause;
     while Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(500)).await;
-        memory_max = memory_max.max(resident_bytes(running.node(0).pid()));
+        memory_max = memory_max.max(running.node(0).resident_bytes());
         pending_max = pending_max.max(running.node(0).status().await.pending_messages);
     }
     running.node(frozen).signal("CONT");

@@ -12,7 +12,6 @@ use stead_tests::{cluster::Cluster, node::Node};
 
 use crate::{
     Extent,
-    memory::resident_bytes,
     report::Figure,
     stead_bench::{deploy_recorder, now_ms, start_node},
 };
@@ -83,7 +82,7 @@ async fn pending(node: &Node, data: &Path, count: u64) -> Vec<Figure> {
 /// The resident memory after requests and checkpoints are done.
 async fn settled_bytes(node: &Node) -> f64 {
     tokio::time::sleep(Duration::from_secs(15)).await;
-    resident_bytes(node.pid())
+    node.resident_bytes()
 }
 
 /// The space that all files in a directory take on the disk. Their lengths grow in large steps.

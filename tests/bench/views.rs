@@ -11,7 +11,6 @@ use stead_tests::{environment, node::Node, recorder};
 
 use crate::{
     Extent, costs,
-    memory::resident_bytes,
     report::{Figure, MIB, quantile, quantiles},
     stead_bench::{number, record, start_node},
 };
@@ -36,7 +35,7 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     for entity in &entities {
         recorder::fill(&node, entity, events / entities.len() as u64, false).await;
     }
-    let before = resident_bytes(node.pid());
+    let before = node.resident_bytes();
     let start = Instant::now();
     deploy(&node, "counts", COUNTS).await;
     wait_until_read(&node, 1, events).await;
@@ -48,7 +47,7 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     .reference(format!(
         "the node's memory: {:.0} MiB before, {:.0} MiB afterwards",
         before / MIB,
-        resident_bytes(node.pid()) / MIB
+        node.resident_bytes() / MIB
     ));
     let replaced = replace(&node, events).await;
     let lag = lag(&node, extent).await;

@@ -87,7 +87,8 @@ pub fn binary() -> PathBuf {
 }
 
 /// The compile cache that all nodes of all tests share.
-fn compile_cache() -> PathBuf {
+#[must_use]
+pub fn compile_cache() -> PathBuf {
     binary().with_file_name("compiled")
 }
 
@@ -191,6 +192,20 @@ impl Node {
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.child.id()
+    }
+
+    /// The resident memory of the process.
+    ///
+    /// # Panics
+    /// If the process has ended.
+    #[must_use]
+    pub fn resident_bytes(&self) -> f64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()))
+            .expect("a running process");
+        let line =
+            status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("the resident size");
+        let kib: f64 = line.trim().trim_end_matches(" kB").parse().expect("a number");
+        kib * 1024.0
     }
 
     /// Sends a signal to the process: `STOP`, `CONT`, `TERM`.

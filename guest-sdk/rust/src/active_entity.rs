@@ -3,7 +3,7 @@
 
 use crate::{
     Deletion, Effect, Entity, Event, QueryContext, Rejection, context::Context,
-    event::RecordedEvent,
+    event::RecordedEvent, host,
 };
 
 /// Everything that one command produced.
@@ -51,6 +51,7 @@ impl<E: Entity> ActiveEntity<E> {
         let Context { common, events, effects, deletion } = context;
         self.id = Some(common);
         let reply = result?;
+        host::begin_apply();
         // Encode all events before applying the first. If one can't be encoded, the command
         // must fail without changing the state.
         let encoded: Vec<_> = events.iter().map(RecordedEvent::from_event).collect();

@@ -4,17 +4,10 @@ use std::{cell::RefCell, marker::PhantomData};
 
 use crate::{Deletion, Effect, Entity, active_entity::ActiveEntity};
 
-/// The generated bindings of the contract.
-#[expect(missing_docs, reason = "generated; the contract has the documentation")]
-pub mod bindings {
-    wit_bindgen::generate!({
-        path: "wit",
-        world: "entity-type",
-        pub_export_macro: true,
-        export_macro_name: "export_component",
-        default_bindings_module: "stead_sdk::__private::bindings",
-    });
-}
+/// The bindings of the contract. `tests/guests/sdk-bindings` generates them, so that projects needn't build the generator.
+#[allow(warnings, missing_docs, clippy::all, clippy::restriction)]
+#[rustfmt::skip]
+pub mod bindings;
 
 use bindings::{
     exports::stead::entity::guest::{self, Guest, GuestEntity},

@@ -145,7 +145,7 @@
 //! A replay must lead to the same state, on another machine and years later. So `apply` may
 //! depend only on the state and the event:
 //!
-//! - The host refuses time and randomness during `apply`. Get [the time](Context::now_ms) or
+//! - Clocks and random bytes are constant during `apply`. Get [the time](Context::now_ms) or
 //!   [random values](Context::random_u64) in the command, and store them in its events.
 //! - `apply` can't fail. The command decides whether something may happen; an event has already
 //!   happened.

@@ -1,14 +1,13 @@
-//! The SDK has a copy of the WIT contract, so that it can be built wherever it is copied to.
-
-/// The SDK's copy.
-const COPY: &str = include_str!("../wit/entity.wit");
+//! Some SDKs have a copy of the WIT contract, so that they work wherever they are copied to.
 
 #[test]
-fn wit_copy_matches_the_contract() {
-    let original = concat!(env!("CARGO_MANIFEST_DIR"), "/../../wit/entity.wit");
-    let original = std::fs::read_to_string(original).expect("the contract");
-    assert!(
-        original == COPY,
-        "guest-sdk/rust/wit/entity.wit differs from wit/entity.wit: copy it there again"
-    );
+fn wit_copies_match_the_contract() {
+    let contract = include_str!("../../../wit/entity.wit");
+    let copies = [
+        ("js", include_str!("../../js/entity.wit")),
+        ("python", include_str!("../../python/stead/entity.wit")),
+    ];
+    for (sdk, copy) in copies {
+        assert!(copy == contract, "copy wit/entity.wit into guest-sdk/{sdk} again");
+    }
 }

@@ -22,6 +22,7 @@ mod arguments;
 mod entity;
 mod json;
 mod limits;
+mod origin;
 mod percent;
 mod problem;
 mod query_pairs;

@@ -171,6 +171,8 @@ pub struct AdminOptions {
     /// How often a client that follows events gets an empty line while there are no events, in
     /// milliseconds. The write fails if the client is gone.
     pub heartbeat_ms: u64,
+    /// The address of the ingress, for `GET /status`.
+    pub ingress_address: Option<std::net::SocketAddr>,
 }
 
 impl Default for AdminOptions {
@@ -182,6 +184,7 @@ impl Default for AdminOptions {
             json_bytes_max: 1 << 20,
             followers_max: 256,
             heartbeat_ms: 15_000,
+            ingress_address: None,
         }
     }
 }

@@ -163,6 +163,12 @@ impl Problem {
     }
 }
 
+impl std::fmt::Display for Problem {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", self.code, self.detail)
+    }
+}
+
 impl axum::response::IntoResponse for Problem {
     fn into_response(self) -> axum::response::Response {
         self.into_full_response().map(axum::body::Body::new)

@@ -21,6 +21,7 @@ mod identity;
 mod ids;
 mod limits;
 mod manifest;
+mod media_type;
 mod message;
 mod outcome;
 mod outgoing_request;
@@ -56,6 +57,7 @@ pub use limits::{GuestLimits, RequestLimits};
 pub use manifest::{
     Isolation, Manifest, ManifestError, Method, ROUTES_MAX, Retention, Route, SnapshotPolicy,
 };
+pub use media_type::{is_json, media_type};
 pub use message::{Message, MessageResult};
 pub use outcome::{Event, Lifecycle, Outcome, Rejection};
 pub use outgoing_request::{OutgoingRequest, Receiver};

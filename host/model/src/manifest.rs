@@ -47,6 +47,9 @@ pub struct Manifest {
     /// The events that HTTP clients can follow at `/events/…`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub public_events: BTreeSet<String>,
+    /// Whether the commands and queries are offered as tools at `/mcp`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mcp: bool,
     /// HTTP routes in addition to `/entities/…`.
     #[serde(default, rename = "route", skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
@@ -174,6 +177,7 @@ impl Manifest {
             webhooks: BTreeMap::new(),
             consumer_groups: BTreeMap::new(),
             public_events: BTreeSet::new(),
+            mcp: false,
             routes: Vec::new(),
         }
     }
@@ -290,7 +294,8 @@ fn check_route(
     }
     let first = route.path.split('/').nth(1);
     if let Some(
-        first @ ("consumer-groups" | "entities" | "events" | "requests" | "topics" | "views"),
+        first @ ("consumer-groups" | "entities" | "events" | "mcp" | "openapi" | "requests"
+        | "topics" | "views"),
     ) = first
     {
         return Err(format!("paths under /{first} are reserved for Stead's own routes"));

@@ -4,7 +4,8 @@
 //!     cargo run --release -p stead-sandbox --example guest_cost [COMPONENT COMMAND BODY QUERY]
 //!
 //! Without arguments, this measures the guest `tests/guests/faulty`. An entity must accept the command
-//! any number of times. The event that the command records is replayed.
+//! any number of times. The event that the command records is replayed. `STEAD_BENCH_DIVISOR=100` divides all counts, for
+//! slower languages.
 
 use std::{
     error::Error,
@@ -42,21 +43,28 @@ fn main() -> Result<()> {
     };
     let mut argument = |usual: &str| arguments.next().unwrap_or_else(|| usual.to_owned());
     let (command, body, query) = (argument("add"), argument("1"), argument("total"));
-    let sandbox = Sandbox::new(SandboxOptions::new(GuestLimits::default()))?;
-    let begin = Instant::now();
-    let component = sandbox.load_file(&path)?;
+    let cache = tempfile::tempdir()?;
+    let load = || -> Result<(LoadedComponent, Duration)> {
+        let cache_dir = Some(cache.path().join("compiled"));
+        let sandbox = Sandbox::new(SandboxOptions {
+            cache_dir,
+            ..SandboxOptions::new(GuestLimits::default())
+        })?;
+        let begin = Instant::now();
+        Ok((sandbox.load_file(&path)?, begin.elapsed()))
+    };
+    let ((_, compiled), (component, cached)) = (load()?, load()?);
     println!(
-        "component          {} bytes, {} of machine code, loaded in {:?}",
+        "component          {} bytes, {} of machine code, compiled in {compiled:.2?}, from the cache in {cached:.2?}",
         component.component_bytes(),
         component.machine_code_bytes(),
-        begin.elapsed()
     );
     let subject =
         Subject { component, entity_type: EntityType::new("measured")?, command, body, query };
     calls(&subject)?;
     replay(&subject)?;
     for count in [100_000, 1_000_000] {
-        entities(&subject, count)?;
+        entities(&subject, scaled(count))?;
     }
     instances(&subject)?;
     Ok(())
@@ -71,25 +79,30 @@ fn best(rounds: usize, mut round: impl FnMut() -> Result<Duration>) -> Result<Du
     Ok(best)
 }
 
+fn scaled(count: u32) -> u32 {
+    count
+        / std::env::var("STEAD_BENCH_DIVISOR").ok().and_then(|text| text.parse().ok()).unwrap_or(1)
+}
+
 fn each(whole: Duration, count: u32) -> f64 {
     whole.as_secs_f64() * 1e6 / f64::from(count)
 }
 
 fn calls(subject: &Subject) -> Result<()> {
-    const CALLS: u32 = 200_000;
+    let count = scaled(200_000);
     let mut instance = subject.component.instantiate(&subject.entity_type)?;
     let id = EntityId::new("42")?;
     let entity = instance.create(&id)?;
     let command = best(5, || {
         let begin = Instant::now();
-        for _ in 0..CALLS {
+        for _ in 0..count {
             black_box(subject.handle(&mut instance, &entity, &id)?);
         }
         Ok(begin.elapsed())
     })?;
     let query = best(5, || {
         let begin = Instant::now();
-        for _ in 0..CALLS {
+        for _ in 0..count {
             black_box(
                 instance
                     .query(&entity, &id, &subject.query, b"")?
@@ -98,8 +111,8 @@ fn calls(subject: &Subject) -> Result<()> {
         }
         Ok(begin.elapsed())
     })?;
-    println!("command            {:.2} µs", each(command, CALLS));
-    println!("query              {:.2} µs", each(query, CALLS));
+    println!("command            {:.2} µs", each(command, count));
+    println!("query              {:.2} µs", each(query, count));
     Ok(())
 }
 
@@ -112,7 +125,7 @@ fn replay(subject: &Subject) -> Result<()> {
     println!("event              {} bytes, {:?}", event.size(), event.name);
     for batch in [1_usize, 16, 256, 4_096] {
         let events = vec![event.clone(); batch];
-        let calls = (200_000 / batch).max(1);
+        let calls = (scaled(200_000) as usize / batch).max(1);
         let whole = best(5, || {
             let begin = Instant::now();
             for _ in 0..calls {
@@ -121,18 +134,21 @@ fn replay(subject: &Subject) -> Result<()> {
             Ok(begin.elapsed())
         })?;
         let rate = (calls * batch) as f64 / whole.as_secs_f64();
-        println!("replay             {:.2} million events/s, {batch} per call", rate / 1e6);
+        println!(
+            "replay             {rate:.0} events/s, {:.2} µs each, {batch} per call",
+            1e6 / rate
+        );
     }
     Ok(())
 }
 
 fn instances(subject: &Subject) -> Result<()> {
-    const INSTANCES: u32 = 2_000;
+    let count = scaled(2_000);
     let id = EntityId::new("42")?;
-    let mut kept = Vec::with_capacity(INSTANCES as usize);
+    let mut kept = Vec::with_capacity(count as usize);
     let before = resident_bytes()?;
     let begin = Instant::now();
-    for _ in 0..INSTANCES {
+    for _ in 0..count {
         kept.push(subject.component.instantiate(&subject.entity_type)?);
     }
     let made = begin.elapsed();
@@ -143,20 +159,17 @@ fn instances(subject: &Subject) -> Result<()> {
     }
     let first = begin.elapsed();
     let resident = resident_bytes()?.saturating_sub(before);
-    println!("instance           {:.1} µs to create", each(made, INSTANCES));
+    println!("instance           {:.1} µs to create", each(made, count));
+    println!("                   {:.1} µs more until its first entity replies", each(first, count));
     println!(
-        "                   {:.1} µs more until its first entity replies",
-        each(first, INSTANCES)
-    );
-    println!(
-        "                   {} KiB resident, with one entity; with all {INSTANCES} the process has {} KiB of page tables and {} mappings",
-        (resident / INSTANCES as usize) >> 10,
+        "                   {} KiB resident, with one entity; with all {count} the process has {} KiB of page tables and {} mappings",
+        (resident / count as usize) >> 10,
         page_table_bytes()? >> 10,
         std::fs::read_to_string("/proc/self/maps")?.lines().count()
     );
     let begin = Instant::now();
     drop(kept);
-    println!("                   {:.1} µs to drop", each(begin.elapsed(), INSTANCES));
+    println!("                   {:.1} µs to drop", each(begin.elapsed(), count));
     Ok(())
 }
 

@@ -44,6 +44,19 @@ impl host::Host for StoreData {
         })
     }
 
+    fn begin_apply(&mut self) -> Result<()> {
+        StoreData::begin_apply(self);
+        Ok(())
+    }
+
+    fn abort(&mut self, message: String) -> Result<()> {
+        // An interpreter reports a denied allocation as an exception. The limit is the cause.
+        Err(match self.limiter.denial() {
+            Some(_) => wasmtime::Error::msg(message),
+            None => Refusal::trap(message),
+        })
+    }
+
     fn log(&mut self, level: Level, message: String) -> Result<()> {
         let level = match level {
             Level::Trace => tracing::Level::TRACE,

@@ -54,6 +54,8 @@ pub(crate) struct StoreData {
 
     // These fields belong to the current call.
     phase: Phase,
+    /// Whether the time and random bytes have fixed values.
+    is_deterministic: bool,
     entity: Option<EntityId>,
     /// Who sent the command that is being handled; otherwise a client.
     sender: Sender,
@@ -83,6 +85,7 @@ impl StoreData {
             sockets: WasiSocketsCtx::default(),
             table,
             phase: Phase::Start,
+            is_deterministic: true,
             entity: None,
             sender: Sender::Client,
             now_ms: None,
@@ -105,6 +108,7 @@ impl StoreData {
 
     pub(crate) fn begin_call(&mut self, phase: Phase, entity: Option<&EntityId>) {
         self.phase = phase;
+        self.is_deterministic = !phase.allows_nondeterminism();
         if self.entity.as_ref() != entity {
             self.entity = entity.cloned();
         }
@@ -118,6 +122,12 @@ impl StoreData {
             usize::MAX
         };
         self.limiter.begin_call(growth_bytes_max);
+    }
+
+    /// From now on, the call gets the same time, random bytes and sender as a replay.
+    pub(crate) fn begin_apply(&mut self) {
+        self.is_deterministic = true;
+        self.sender = Sender::Client;
     }
 
     /// Ends a call and logs incomplete lines.
@@ -149,7 +159,7 @@ impl StoreData {
 
     /// The time, which stands still during a call.
     pub(crate) fn now_ms(&mut self) -> u64 {
-        if !self.phase.allows_nondeterminism() {
+        if self.is_deterministic {
             return FIXED_TIME_MS;
         }
         *self.now_ms.get_or_insert_with(|| (self.context.clock)().get())
@@ -158,7 +168,7 @@ impl StoreData {
     /// The time on a clock that never goes back from one command or query to the next.
     pub(crate) fn monotonic_ns(&mut self) -> u64 {
         let now_ns = self.now_ms().saturating_mul(1_000_000);
-        if !self.phase.allows_nondeterminism() {
+        if self.is_deterministic {
             return now_ns;
         }
         self.monotonic_ns = self.monotonic_ns.max(now_ns);
@@ -173,7 +183,7 @@ impl StoreData {
             )));
         }
         let length = usize::try_from(length)?;
-        if !self.phase.allows_nondeterminism() {
+        if self.is_deterministic {
             return Ok(FIXED_RANDOM_BYTES.into_iter().cycle().take(length).collect());
         }
         let mut bytes = vec![0; length];

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use crate::{
     client::{Client, Request},
-    config::{self, ClientSection, ConfigSources, Override},
+    config::{self, ClientSection, ConfigSources, NodeUrl, Override},
     error::CliError,
     local,
     output::Screen,
@@ -45,6 +45,8 @@ pub struct Session {
     pub ingress: Client,
     /// URLs and timeout of both clients.
     pub settings: ClientSection,
+    /// Whether the URL of the ingress is only the default.
+    is_ingress_default: bool,
 }
 
 impl ClientFlags {
@@ -82,11 +84,28 @@ impl ClientFlags {
                 "--ingress or STEAD_INGRESS",
             ),
             settings,
+            is_ingress_default: is_default("ingress"),
         })
     }
 }
 
 impl Session {
+    /// The URL of the ingress, for examples. Unless it is configured, the node is asked for its port.
+    pub async fn ingress_url(&self) -> NodeUrl {
+        let port = if self.is_ingress_default { self.ingress_port().await } else { None };
+        port.map_or_else(
+            || self.settings.ingress.clone(),
+            |port| self.settings.admin.with_port(port),
+        )
+    }
+
+    async fn ingress_port(&self) -> Option<u16> {
+        let action = "fetching the address of the ingress";
+        let status: serde_json::Value =
+            self.admin.send(action, Request::get("/status")).await.ok()?.json(action).ok()?;
+        status.get("ingress-address")?.as_str()?.rsplit(':').next()?.parse().ok()
+    }
+
     /// Fetches a document from the admin API. With `--json`, prints it and returns `None`.
     /// `action` describes the request in errors.
     pub async fn fetch_or_print<T: DeserializeOwned>(

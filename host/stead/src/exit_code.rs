@@ -21,6 +21,8 @@ pub enum ExitCode {
     GuestFailed = 8,
     /// The project could not be built.
     BuildFailed = 9,
+    /// The new version would break callers or replay. Nothing was deployed.
+    Incompatible = 10,
 }
 
 /// The table of exit codes in `stead --help`.
@@ -35,12 +37,14 @@ Exit codes:
   6  temporarily unavailable (busy, stopping, disk full); this request recorded nothing, retry
   7  outcome unknown; repeat the call with the same key to learn it
   8  the entity's code failed; nothing was recorded
-  9  the build failed";
+  9  the build failed
+ 10  the new version would break callers or replay; nothing was deployed";
 
 impl ExitCode {
     /// The name in JSON errors.
     pub fn name(self) -> &'static str {
         match self {
+            Self::Incompatible => "incompatible",
             Self::Failed => "failed",
             Self::Usage => "usage",
             Self::Rejected => "rejected",

@@ -8,12 +8,14 @@
 //! | `config` | settings, their defaults, and where their values come from |
 //! | `client` | HTTP client for a node's ingress and admin API |
 //! | `project` | an entity's sources: creating, building, watching, deploying |
+//! | `cases` | the test cases that `stead test` runs |
 //! | `local` | the cluster that `stead up` runs on this machine |
 //! | `load` | the load generator behind `stead bench` |
 //! | `output` | tables, progress and number formats |
 #![forbid(unsafe_code)]
 
 mod arguments;
+mod cases;
 mod cli;
 mod client;
 mod client_flags;

@@ -1,8 +1,7 @@
 //! Builds the components that tests deploy.
 //!
 //! Cargo rebuilds a component only if its sources changed, and locks the target directory. So
-//! any number of test threads and processes may request the same component at the same time. The
-//! same is true of the components in other languages.
+//! any number of test threads and processes may request the same component at the same time.
 
 #![forbid(unsafe_code)]
 
@@ -47,72 +46,6 @@ pub fn guest_with(name: &str, build: Build) -> PathBuf {
 #[must_use]
 pub fn sample(name: &str, build: Build) -> PathBuf {
     built(&root().join("samples"), &format!("stead-sample-{name}"), build)
-}
-
-/// The languages besides Rust in which there is a test guest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Language {
-    /// JavaScript, built with `jco`.
-    JavaScript,
-    /// Python, built with `componentize-py`.
-    Python,
-}
-
-/// Builds the guest `logbook` in a language, and returns the path of its component.
-///
-/// # Panics
-/// If the build fails. The message has the tool's output.
-#[must_use]
-pub fn logbook(language: Language) -> PathBuf {
-    let sources = root().join("tests/guests/logbook");
-    let tools = root().join("target/guest-tools");
-    let contract = root().join("wit");
-    let (source, tool, name) = match language {
-        Language::JavaScript => ("guest.js", "node_modules/.bin/jco", "logbook_js"),
-        Language::Python => ("guest.py", "python/bin/componentize-py", "logbook_py"),
-    };
-    let component = root().join(format!("target/guests/{name}.wasm"));
-    static BUILDING: Mutex<()> = Mutex::new(());
-    let _building = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
-    let inputs = [sources.join(source), contract.join("entity.wit"), tools.join("key")];
-    if is_newer(&component, &inputs) {
-        return component;
-    }
-    std::fs::create_dir_all(root().join("target/guests")).expect("the directory can be created");
-    // Another process may build the same component, so the complete file is renamed.
-    let unfinished = component.with_extension(std::process::id().to_string());
-    let mut command = Command::new(tools.join(tool));
-    match language {
-        Language::JavaScript => command
-            .args(["componentize", source, "--world-name", "entity-type", "--wit"])
-            .arg(&contract)
-            // The host has no `wasi:http`.
-            .args(["--disable", "http", "fetch-event", "--out"]),
-        Language::Python => command
-            .args(["--quiet", "--world", "entity-type", "--wit-path"])
-            .arg(&contract)
-            .args(["componentize", "guest", "--output"]),
-    };
-    let output = command.arg(&unfinished).current_dir(&sources).output().unwrap_or_else(|error| {
-        panic!("{tool} can't be started: {error}. Install it: bash tests/guest_tools.sh")
-    });
-    assert!(
-        output.status.success(),
-        "{source} could not be built ({}).\n{}\n{}",
-        output.status,
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
-    std::fs::rename(&unfinished, &component).expect("the component was built");
-    component
-}
-
-/// Whether a file exists and is newer than all of these.
-fn is_newer(file: &Path, inputs: &[PathBuf]) -> bool {
-    let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
-    modified(file).is_some_and(|built| {
-        inputs.iter().all(|input| modified(input).is_some_and(|changed| changed < built))
-    })
 }
 
 /// The root of the repository.

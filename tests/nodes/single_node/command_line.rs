@@ -1,4 +1,4 @@
-//! The command line: the README's first steps, JSON output and exit codes, and settings.
+//! The command line: a new project, JSON output and exit codes, and settings.
 
 use std::{
     path::{Path, PathBuf},
@@ -60,7 +60,7 @@ impl Cli {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn readme_first_steps_work() {
+async fn new_project_works_with_both_build_tools() {
     let fixture = Fixture::new();
     let cli =
         Cli { node: fixture.start(&[FEW_PARTITIONS]).await, directory: fixture.path().to_owned() };
@@ -168,8 +168,8 @@ async fn json_output_and_exit_codes_are_stable() {
     assert_eq!(fsyncs.len(), 1, "{bench}");
 
     let other = guest("versioned").display().to_string();
-    let replaced = cli.json(&["deploy", &other, "--type", "recorder"]);
-    assert_eq!(replaced["missing-events"], json!(["recorded"]));
+    let replaced = cli.json(&["deploy", &other, "--type", "recorder", "--force"]);
+    assert!(replaced["breaking-changes"].to_string().contains("the event recorded was removed"));
     assert_eq!(cli.json(&["undeploy", "recorder"]), json!({"undeployed": "recorder"}));
     cli.error(5, &["undeploy", "recorder"]);
     let Cli { mut node, directory } = cli;

@@ -1,75 +1,168 @@
-//! Runs the code blocks of guides against a node, as a reader would.
+//! Runs the code blocks of the README and of all guides, as a reader would.
 //!
-//! An `sh` block is run. If a `text` block follows, the commands are repeated until they print that text, in which `…`
-//! stands for anything. Any other block is saved under the path in its first line.
+//! - An `sh` block is run. If a `text` block follows, the commands are repeated until they print that text, in which `…`
+//!   stands for anything.
+//! - A block that starts with the comment `From PATH` must be an excerpt of that file, which another test builds.
+//! - A block that starts with a comment with a path is saved under this path.
+//! - Other blocks in TOML or JSON are parsed. The SDK compiles other blocks in Rust as documentation tests.
+//!
+//! Indented commands are not run. [`NOT_RUN`] limits them.
 
-use std::{path::Path, process::Command};
+use std::path::{Path, PathBuf};
 
 use stead_guest_builder::{Build, root};
 use stead_tests::{
     cli::{self, Output},
-    node::{Node, binary},
+    node::Node,
     sample,
 };
 
 use super::{
     fixture::{FEW_PARTITIONS, Fixture},
-    new_project::with_target,
+    languages::projects::{shell, succeed},
 };
 
-/// HTTP errors fail a block, and endless responses are ended. New projects use the samples' versions of crates.
+/// The documents with indented commands. These install tools, run the tests themselves, or need Kubernetes.
+const NOT_RUN: [(&str, usize); 2] = [("README.md", 4), ("deploying.md", 10)];
+
+/// HTTP errors fail a block, and endless commands are ended. New projects use the samples' versions of crates.
 const SHELL_FUNCTIONS: &str = r#"
 curl() {
     if [ "$1" = --no-buffer ]; then command curl -fsS --max-time 2 "$@" || [ $? = 28 ]; else command curl -fsS "$@"; fi
 }
 stead() {
-    "$PROGRAM" "$@"
-    if [ "$1" = new ]; then cp "$LOCK_FILE" "$2"; fi
+    case "$*" in
+        node | up)
+            kill "$server" 2>/dev/null && wait
+            env stead "$1" > "$1.log" 2>&1 &
+            server=$!
+            timeout 60 sh -c "until stead status --json | grep -q '\"ready\":true' && { [ $1 = node ] || grep -q Ctrl-C up.log; }; do sleep 0.2; done" ;;
+        *--follow | *--watch) timeout 1 stead "$@" || [ $? = 124 ] ;;
+        *) command stead "$@" || return ;;
+    esac
+    if [ "$1" = new ]; then cp "$REPOSITORY/samples/Cargo.lock" "$2"; fi
 }
 "#;
 
+/// The language and the text of a fenced block.
+type Block<'a> = (&'a str, &'a str);
+
 #[tokio::test(flavor = "multi_thread")]
 async fn guides_work_as_printed() {
-    let fixture = Fixture::new();
-    let node = fixture.start(&[FEW_PARTITIONS]).await;
-    sample::deploy(&node, "account", Build::CargoTarget).await;
-    for guide in ["topics", "consumer-groups", "views", "processors"] {
-        let text = std::fs::read_to_string(root().join(format!("docs/{guide}.md")));
-        follow(&node, fixture.path(), &text.expect("a guide")).await;
-    }
-}
-
-async fn follow(node: &Node, directory: &Path, guide: &str) {
-    let blocks = guide.split("```").skip(1).step_by(2);
-    let mut blocks = blocks.map(|block| block.split_once('\n').expect("a language")).peekable();
-    while let Some((language, code)) = blocks.next() {
-        if language != "sh" {
-            let path = code.split_whitespace().nth(1).expect("a comment with a path");
-            std::fs::write(directory.join(path), code).expect("written");
-        } else if let Some((_, expected)) = blocks.next_if(|(language, _)| *language == "text") {
-            let prints_it = async || {
-                let output = run(node, directory, code).await;
-                println!("{output:?}");
-                output.exit == 0 && matches(&output.stdout, expected)
-            };
-            node.wait_until(&format!("{code} prints {expected}"), prints_it).await;
-        } else {
-            let output = run(node, directory, code).await;
-            assert_eq!(output.exit, 0, "{code}: {output:?}");
+    for path in guides() {
+        let text = std::fs::read_to_string(&path).expect("a guide");
+        let fixture = Fixture::new();
+        let node = fixture.start(&[FEW_PARTITIONS]).await;
+        for name in ["account", "cart", "transfer"].into_iter().filter(|name| text.contains(name)) {
+            sample::deploy(&node, name, Build::CargoTarget).await;
+        }
+        let mut blocks = blocks(&text).peekable();
+        while let Some(block @ (language, code)) = blocks.next() {
+            match language {
+                "sh" => {
+                    check_commands(
+                        &node,
+                        fixture.path(),
+                        code,
+                        blocks.next_if(|(language, _)| *language == "text"),
+                    )
+                    .await
+                }
+                _ => check_source(&path, fixture.path(), block),
+            }
         }
     }
 }
 
+/// The README starts its own nodes on the default ports, so it gets namespaces of its own.
+#[test]
+fn readme_works_as_printed() {
+    if std::env::var("STEAD_NO_NAMESPACES").is_ok_and(|value| value == "1") {
+        return;
+    }
+    let (path, fixture) = (root().join("README.md"), Fixture::new());
+    let mut example = String::new();
+    let mut script = format!("ip link set lo up{SHELL_FUNCTIONS}");
+    for block in blocks(&std::fs::read_to_string(&path).expect("the README")) {
+        match block {
+            ("sh", code) => script += code,
+            ("rust", code) => example = code.to_owned(),
+            _ => check_source(&path, fixture.path(), block),
+        }
+    }
+    script += &format!(
+        "cd ..; stead new readme; cat > readme/src/lib.rs <<'END'\n{example}END\nstead build readme"
+    );
+    let isolated = r#"cargo fetch --manifest-path "$REPOSITORY/samples/Cargo.toml"
+        CARGO_NET_OFFLINE=true unshare --net --pid --mount-proc --kill-child bash -ex -o pipefail -c "$0""#;
+    succeed(shell(fixture.path(), isolated).arg(script));
+}
+
+#[test]
+fn only_known_commands_are_not_run() {
+    for path in guides().chain([root().join("README.md")]) {
+        let text = std::fs::read_to_string(&path).expect("a guide");
+        let indented = text
+            .split("```")
+            .step_by(2)
+            .flat_map(str::lines)
+            .filter(|line| line.starts_with("    "));
+        let known =
+            NOT_RUN.iter().find(|(name, _)| path.ends_with(name)).map_or(0, |(_, lines)| *lines);
+        assert_eq!(indented.count(), known, "{}", path.display());
+    }
+}
+
+fn guides() -> impl Iterator<Item = PathBuf> {
+    std::fs::read_dir(root().join("docs"))
+        .expect("the guides")
+        .map(|entry| entry.expect("a file").path())
+}
+
+fn blocks(text: &str) -> impl Iterator<Item = Block<'_>> {
+    text.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').expect("a language"))
+}
+
+fn check_source(guide: &Path, directory: &Path, (language, code): Block<'_>) {
+    let (first, rest) = code.split_once('\n').expect("a line");
+    match (first.split(' ').collect::<Vec<_>>().as_slice(), language) {
+        ([_, "From", path], _) => {
+            let source = std::fs::read_to_string(root().join(path)).expect(path);
+            assert!(matches(&source, rest), "{path} lacks {rest}");
+        }
+        (["//" | "#" | "--", path], _) => std::fs::write(directory.join(path), code).expect(path),
+        (_, "toml") => drop(toml::from_str::<stead_model::Manifest>(code).expect(code)),
+        (_, "json") => drop(serde_json::from_str::<serde_json::Value>(code).expect(code)),
+        _ => {
+            let relative = guide.strip_prefix(root()).expect("in the repository").display();
+            let sdk =
+                std::fs::read_to_string(root().join("guest-sdk/rust/src/lib.rs")).expect("the SDK");
+            assert!(
+                language == "rust" && sdk.contains(&format!("/{relative}\"")),
+                "{relative}: nothing checks {code}"
+            );
+        }
+    }
+}
+
+async fn check_commands(node: &Node, directory: &Path, code: &str, expected: Option<Block<'_>>) {
+    let Some((_, expected)) = expected else {
+        let output = run(node, directory, code).await;
+        return assert_eq!(output.exit, 0, "{code}: {output:?}");
+    };
+    let prints_it = async || {
+        let output = run(node, directory, code).await;
+        println!("{output:?}");
+        output.exit == 0 && matches(&output.stdout, expected)
+    };
+    node.wait_until(&format!("{code} prints {expected}"), prints_it).await;
+}
+
 async fn run(node: &Node, directory: &Path, code: &str) -> Output {
-    let code = code.replace("localhost:8080", &node.ingress.to_string());
-    let mut command = Command::new("bash");
-    with_target(&mut command)
-        .args(["-e", "-o", "pipefail", "-c", &format!("{SHELL_FUNCTIONS}{code}")])
-        .current_dir(directory)
-        .env("PROGRAM", binary())
-        .env("LOCK_FILE", root().join("samples/Cargo.lock"))
-        .env("STEAD_ADMIN", format!("http://{}", node.admin))
-        .env("STEAD_INGRESS", format!("http://{}", node.ingress));
+    let (ingress, admin) = (node.ingress.to_string(), node.admin.to_string());
+    let code = code.replace("localhost:8080", &ingress).replace("localhost:8081", &admin);
+    let mut command = shell(directory, &format!("{SHELL_FUNCTIONS}{code}"));
+    command.env("STEAD_ADMIN", admin).env("STEAD_INGRESS", ingress);
     cli::run(command).await
 }
 

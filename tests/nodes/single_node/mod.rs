@@ -1,6 +1,8 @@
 //! One node.
 
+mod callers;
 mod command_line;
+mod compatibility;
 mod crash;
 mod dead_letters;
 mod deferred_commands;

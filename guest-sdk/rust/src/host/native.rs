@@ -63,6 +63,9 @@ pub(crate) fn random(bytes: &mut [u8]) {
     });
 }
 
+/// Native tests compare the state with a replay instead.
+pub(crate) fn begin_apply() {}
+
 pub(crate) fn entity_type() -> String {
     with_environment("the type", |environment| environment.entity_type.clone())
 }

@@ -12,6 +12,10 @@ pub(crate) fn random(bytes: &mut [u8]) {
     bytes.copy_from_slice(&host::random(length));
 }
 
+pub(crate) fn begin_apply() {
+    host::begin_apply();
+}
+
 pub(crate) fn entity_type() -> String {
     host::entity_type()
 }

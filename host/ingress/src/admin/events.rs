@@ -9,18 +9,14 @@ use axum::{
 use http::header::CONTENT_TYPE;
 use serde::Deserialize;
 use stead_api::{CallError, EventPage, StoredEvent};
-use stead_model::{Address, EntityType, SequenceNumber};
+use stead_model::{Address, EntityType, SequenceNumber, is_json, media_type};
 
 use super::{
     AdminInner, AdminState,
     event_stream::{self, EventSource},
     extract::{AdminResult, PathAddress, QueryParameters},
 };
-use crate::{
-    entity::{is_json, media_type},
-    json::ObjectWriter,
-    problem::Problem,
-};
+use crate::{json::ObjectWriter, problem::Problem};
 
 /// The page size if the request has no `limit`.
 const PAGE_SIZE_DEFAULT: usize = 100;

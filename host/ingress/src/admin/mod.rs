@@ -12,7 +12,6 @@ mod events;
 mod extract;
 mod feeds;
 mod health;
-mod origin;
 mod snapshots;
 mod subscriptions;
 mod timers;
@@ -26,6 +25,8 @@ use axum::{
     Router,
     body::Body,
     extract::Request as AxumRequest,
+    extract::State,
+    middleware::Next,
     routing::{delete, get, post, put},
 };
 use futures::future::BoxFuture;
@@ -39,7 +40,7 @@ use tokio::{
 use tower::ServiceExt;
 
 use crate::{
-    AdminOptions, ConnectionCounts,
+    AdminOptions, ConnectionCounts, origin,
     problem::Problem,
     request_body::BodyBudget,
     server::{self, Handler, Phase},
@@ -158,8 +159,17 @@ fn router(admin: AdminState) -> Router {
         .route("/views/{view}/query", post(views::query))
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
-        .layer(axum::middleware::from_fn_with_state(admin.clone(), origin::check))
+        .layer(axum::middleware::from_fn_with_state(admin.clone(), check_origin))
         .with_state(admin)
+}
+
+async fn check_origin(
+    State(admin): State<AdminState>,
+    request: Request<Body>,
+    next: Next,
+) -> Result<Response<Body>, Problem> {
+    origin::check(request.headers(), request.uri(), admin.loopback)?;
+    Ok(next.run(request).await)
 }
 
 async fn unknown_route() -> Problem {

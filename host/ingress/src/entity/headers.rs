@@ -6,17 +6,17 @@ use http::{
     HeaderMap, HeaderName, StatusCode,
     header::{CONTENT_ENCODING, CONTENT_TYPE},
 };
-use stead_model::{RequestId, TraceContext};
+use stead_model::{RequestId, TraceContext, media_type};
 
-use super::type_entry::{OperationEntry, media_type};
+use super::type_entry::OperationEntry;
 use crate::problem::Problem;
 
 /// The caller's request id for a command.
-const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// The client's trace, as W3C Trace Context defines it.
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// The caller's timeout in milliseconds.
-const DEADLINE_MS: HeaderName = HeaderName::from_static("stead-deadline-ms");
+pub const DEADLINE_MS: HeaderName = HeaderName::from_static("stead-deadline-ms");
 
 /// The caller's idempotency key, if there is one.
 pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Problem> {

@@ -6,6 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use http::{HeaderValue, Response, header::CONTENT_TYPE};
 use http_body_util::Full;
 use hyper::body::{Body, Frame, SizeHint};
 
@@ -15,6 +16,15 @@ pub enum IngressBody {
     Complete(Full<Bytes>),
     /// The bytes follow over time.
     Streamed(axum::body::Body),
+}
+
+impl IngressBody {
+    /// A successful response with a complete body.
+    pub fn response(content_type: &'static str, body: impl Into<Bytes>) -> Response<Self> {
+        let mut response = Response::new(body.into().into());
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+        response
+    }
 }
 
 impl From<Bytes> for IngressBody {

@@ -1,7 +1,8 @@
 //! The entity endpoints: commands and queries, at `/entities/…` and at custom routes.
 //!
 //! Queries of views are at `/views/…`, see [`view_queries`], and events at `/events/…`, see [`public_events`].
-//! [`consumer_groups`] serves `/consumer-groups/…`.
+//! [`consumer_groups`] serves `/consumer-groups/…`. [`grpc`] and [`mcp`] are other protocols for the same commands and
+//! queries, and [`openapi`] describes them.
 //!
 //! [`request`] handles a request: it resolves the [`target`], checks the [`headers`], reads the
 //! body, builds the [`argument`] and calls the service. The [`type_table`] caches what depends
@@ -12,13 +13,16 @@ mod argument;
 mod consumer_groups;
 mod custom_routes;
 mod deferred;
+mod grpc;
 mod headers;
 mod ingress_body;
+mod mcp;
+mod openapi;
 mod public_events;
-
 mod reply;
 mod request;
 mod target;
+mod translation;
 mod type_entry;
 mod type_table;
 mod view_queries;
@@ -35,7 +39,7 @@ use tokio::{
 };
 
 pub use self::custom_routes::{RouteError, check_routes};
-pub(crate) use self::type_entry::{is_json, media_type};
+
 use self::{ingress_body::IngressBody, type_table::TypeTableCache};
 use crate::{
     ConnectionCounts, IngressOptions,
@@ -132,6 +136,9 @@ impl Handler for Ingress {
     type Body = IngressBody;
 
     async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Response<IngressBody> {
+        if grpc::is_call(&request) {
+            return Box::pin(grpc::handle(self, request)).await;
+        }
         let path = request.uri().path();
         let response = if let Some(path) = view_queries::query_path(path) {
             view_queries::run(&self, &request, path).await
@@ -139,6 +146,10 @@ impl Handler for Ingress {
             public_events::follow(&self, &request, entity_type).await
         } else if path.starts_with(consumer_groups::PREFIX) {
             Box::pin(consumer_groups::handle(&self, request)).await
+        } else if path == mcp::PATH {
+            Box::pin(mcp::handle(&self, request)).await
+        } else if openapi::serves(path) {
+            openapi::handle(&self, request.method(), path)
         } else {
             let response = request::handle(&self, request).await;
             response.map(|response| response.map(IngressBody::Complete))

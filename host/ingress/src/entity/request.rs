@@ -1,6 +1,7 @@
 //! Handles one request: a command, a query, or `OPTIONS`.
 
 use std::{
+    fmt::Display,
     future::Future,
     sync::Arc,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
@@ -9,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, header::ALLOW};
 use http_body_util::Full;
-use hyper::body::{Body, Incoming};
+use hyper::body::Body;
 use stead_api::{CallError, CommandReply};
 use stead_model::{Address, Command, EntryId, Query, RequestId, Sender, TimestampMs};
 
@@ -39,7 +40,7 @@ const RESPONSE_GRACE: Duration = Duration::from_secs(1);
 /// Handles a request.
 pub async fn handle(
     ingress: &Ingress,
-    request: Request<Incoming>,
+    request: Request<impl Body<Data = Bytes, Error: Display> + Unpin>,
 ) -> Result<Response<Full<Bytes>>, Problem> {
     let received_at = Instant::now();
     let (head, body) = request.into_parts();
@@ -138,12 +139,12 @@ fn generate_request_id() -> RequestId {
     RequestId::generate(now, rand::random())
 }
 
-/// The table for the types that are deployed now, for a target that `table` lacks.
+/// The table for the types that are deployed now. `table` is an earlier one.
 ///
 /// # Errors
 /// `503` while this node is still loading the deployed types. `404` would be wrong for a
 /// type that other nodes know.
-fn reload_types(ingress: &Ingress, table: &TypeTable) -> Result<Arc<TypeTable>, Problem> {
+pub fn reload_types(ingress: &Ingress, table: &TypeTable) -> Result<Arc<TypeTable>, Problem> {
     let synced = ingress.service.check_types_synced();
     synced.map_err(|error| service_errors::call_problem(error, &table.type_names))?;
     Ok(ingress.type_table.get(ingress.service.types()))

@@ -151,7 +151,10 @@ fn resolve_custom_route<'a>(
     Ok(Target::Operation { address, operation, fields })
 }
 
-fn find_type<'a>(table: &'a TypeTable, name: &str) -> Result<&'a Arc<TypeEntry>, Problem> {
+pub(super) fn find_type<'a>(
+    table: &'a TypeTable,
+    name: &str,
+) -> Result<&'a Arc<TypeEntry>, Problem> {
     table.entity_type(name).ok_or_else(|| {
         let text = format!("no entity type {:?} is deployed", truncate(name));
         service_errors::unknown_type_problem(text, &table.type_names)
@@ -179,7 +182,7 @@ fn find_operation<'a>(
     })
 }
 
-fn entity_id(text: &str) -> Result<EntityId, Problem> {
+pub(super) fn entity_id(text: &str) -> Result<EntityId, Problem> {
     EntityId::new(text).map_err(|error| match error {
         AddressError::IdTooLong(_) => uri_too_long(error.to_string()),
         AddressError::Type

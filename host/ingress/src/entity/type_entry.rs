@@ -1,12 +1,17 @@
 //! A deployed type with its commands and queries, prepared for fast lookups.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{Arc, OnceLock},
+};
 
-use http::HeaderValue;
+use bytes::Bytes;
+use http::{HeaderValue, StatusCode};
 use stead_api::DeployedType;
-use stead_model::{EntityType, Operation};
+use stead_model::{EntityType, Operation, is_json, media_type};
+use stead_schemas::{Interface, protobuf::GrpcService};
 
-use crate::arguments::Fields;
+use crate::{arguments::Fields, problem::Problem};
 
 /// A deployed type.
 pub struct TypeEntry {
@@ -21,6 +26,9 @@ pub struct TypeEntry {
     pub commands: Vec<String>,
     /// The names of the type's queries.
     pub queries: Vec<String>,
+    /// The OpenAPI document of this type, built on first use.
+    pub openapi: OnceLock<Bytes>,
+    grpc_service: OnceLock<Result<GrpcService, String>>,
 }
 
 /// A command or a query.
@@ -71,7 +79,26 @@ impl TypeEntry {
             commands: names(&description.commands),
             queries: names(&description.queries),
             deployed: Arc::clone(deployed),
+            openapi: OnceLock::new(),
+            grpc_service: OnceLock::new(),
         }
+    }
+
+    /// What callers see of the type.
+    pub fn interface(&self) -> Interface<'_> {
+        Interface { manifest: &self.deployed.manifest, description: &self.deployed.description }
+    }
+
+    /// The type's gRPC service. The first call derives it.
+    pub fn grpc_service(&self) -> Result<&GrpcService, Problem> {
+        let derive = || {
+            GrpcService::new(self.interface())
+                .map_err(|error| format!("the type's schemas can't be expressed in gRPC: {error}"))
+        };
+        let service = self.grpc_service.get_or_init(derive).as_ref();
+        service.map_err(|detail| {
+            Problem::new(StatusCode::NOT_IMPLEMENTED, "unsupported-schema", detail)
+        })
     }
 
     /// Finds a command or query by name. No name is both.
@@ -93,15 +120,4 @@ impl OperationEntry {
             fields: Fields::from_schema(operation.request_schema.as_deref()),
         }
     }
-}
-
-/// The media type of a `Content-Type`: in lower case and without parameters.
-pub fn media_type(content_type: &str) -> Box<str> {
-    let media_type = content_type.split(';').next().unwrap_or_default();
-    media_type.trim().to_ascii_lowercase().into()
-}
-
-/// Whether a media type, as [`media_type`] returns it, is JSON.
-pub fn is_json(media_type: &str) -> bool {
-    media_type == "application/json" || media_type.ends_with("+json")
 }

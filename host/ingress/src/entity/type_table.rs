@@ -2,9 +2,10 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, OnceLock, PoisonError, RwLock},
 };
 
+use bytes::Bytes;
 use stead_api::DeployedType;
 
 use super::{custom_routes::CustomRoutes, type_entry::TypeEntry};
@@ -21,12 +22,19 @@ pub struct TypeTable {
     pub custom_routes: CustomRoutes,
     /// The types' names, to be listed in the response to an unknown type.
     pub type_names: Vec<String>,
+    /// The OpenAPI document of all types, built on first use.
+    pub openapi: OnceLock<Bytes>,
 }
 
 impl TypeTable {
     /// Finds a type by name.
     pub fn entity_type(&self, name: &str) -> Option<&Arc<TypeEntry>> {
         self.types.get(name)
+    }
+
+    /// All types, in the order of their names.
+    pub fn entries(&self) -> impl Iterator<Item = &TypeEntry> {
+        self.type_names.iter().filter_map(|name| self.entity_type(name).map(AsRef::as_ref))
     }
 
     /// Builds the table. Entries of unchanged types are reused from `previous`, because parsing
@@ -50,7 +58,7 @@ impl TypeTable {
         let mut type_names: Vec<String> =
             source.iter().map(|deployed| deployed.manifest.entity_type.to_string()).collect();
         type_names.sort_unstable();
-        Self { source: Some(source), types, custom_routes, type_names }
+        Self { source: Some(source), types, custom_routes, type_names, openapi: OnceLock::new() }
     }
 }
 

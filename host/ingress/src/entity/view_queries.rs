@@ -4,9 +4,8 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::StreamExt;
-use http::{HeaderValue, Method, Request, Response, StatusCode, header::CONTENT_TYPE};
+use http::{Method, Request, Response, StatusCode};
 use stead_api::{LiveQuery, ViewQuery};
 use stead_model::{ViewName, ViewNameError};
 
@@ -60,10 +59,7 @@ pub async fn run<B>(
     }
     let query = ViewQuery::Named { name, arguments };
     let rows = ingress.service.query_view(view, query, after).await;
-    let rows = Bytes::from(rows.map_err(service_errors::view_problem)?);
-    let mut response = Response::new(rows.into());
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    Ok(response)
+    Ok(IngressBody::response("application/json", rows.map_err(service_errors::view_problem)?))
 }
 
 async fn follow(ingress: &Ingress, query: LiveQuery) -> Result<Response<IngressBody>, Problem> {

@@ -143,7 +143,8 @@ impl Problem {
             | ExitCode::Failed
             | ExitCode::Usage
             | ExitCode::Unreachable
-            | ExitCode::BuildFailed => None,
+            | ExitCode::BuildFailed
+            | ExitCode::Incompatible => None,
         };
         let members = self
             .members

@@ -9,10 +9,11 @@ use super::{subscriptions::retention, views};
 use crate::{
     client::{Client, type_path},
     client_flags::{ClientFlags, Session},
+    config::NodeUrl,
     error::CliError,
-    output::{escape_controls, format_bytes},
+    output::{Screen, escape_controls, format_bytes},
     project::{
-        Builder, Component, DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, deploy,
+        Component, DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, build, deploy,
         example_calls, fetch_deployed_type, read_component, read_manifest,
     },
 };
@@ -41,6 +42,9 @@ pub struct Args {
     /// Build the project first, with this command
     #[arg(long, value_name = "COMMAND")]
     build_command: Option<String>,
+    /// Deploy even if the new version breaks callers or replay
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     pub client: ClientFlags,
 }
@@ -67,11 +71,11 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     };
     let timeout = session.settings.timeout.max(DEPLOY_TIMEOUT_MIN);
     let admin = Client::new(session.settings.admin.clone(), timeout, "--admin or STEAD_ADMIN");
-    let deployment = deploy(&admin, &component, &manifest, &session.screen).await?;
+    let deployment = deploy(&admin, &component, &manifest, args.force, &session.screen).await?;
     if session.screen.json {
         return session.screen.json(&deployment.to_json()?);
     }
-    print_deployment(&deployment, &session)?;
+    print_deployment(&deployment, &session.ingress_url().await, &session.screen)?;
     if !manifest.subscriptions.is_empty() || manifest.retention.events_behind_snapshot.is_some() {
         let name = &manifest.entity_type;
         retention::warn(&session, |subscription| {
@@ -101,9 +105,7 @@ async fn find_component(args: &Args, session: &Session) -> Result<(Component, Pa
     }
     let project = Project::open(&args.path)?;
     let path = if args.must_build() {
-        let builder = Builder::for_project(&project, args.build_command.as_deref()).await?;
-        session.screen.detail(builder.command_line());
-        builder.build(&project).await?
+        build(&project, args.build_command.as_deref(), &session.screen).await?
     } else {
         project.newest_component(None)?
     };
@@ -139,13 +141,16 @@ async fn topic_manifest(
     Ok(deployed.map_or_else(|| Manifest::new(name.clone()), |deployed| deployed.manifest))
 }
 
-fn print_deployment(deployment: &Deployment, session: &Session) -> Result<(), CliError> {
-    let screen = &session.screen;
+fn print_deployment(
+    deployment: &Deployment,
+    ingress: &NodeUrl,
+    screen: &Screen,
+) -> Result<(), CliError> {
     let deployed = &deployment.deployed;
     let (name, version) = (&deployed.manifest.entity_type, deployed.version);
     if deployed.is_topic() {
         screen.line(format_args!("deployed the topic {name}"))?;
-        let ingress = &session.settings.ingress;
+
         return screen.line(format_args!("try: curl --json '{{}}' {ingress}/topics/{name}"));
     }
     let component = deployed.component.short();
@@ -165,16 +170,7 @@ fn print_deployment(deployment: &Deployment, session: &Session) -> Result<(), Cl
             screen.line(format_args!("  {label} {}", join_names(operations)))?;
         }
     }
-    if !deployment.missing_events.is_empty() {
-        let names: Vec<_> =
-            deployment.missing_events.iter().map(|name| escape_controls(name)).collect();
-        screen.warning(format_args!(
-            "this version lacks events of the previous one: {}. Entities with such events can't be activated \
-             if the code doesn't know them; `stead rollback {name}` returns to the previous version",
-            names.join(", ")
-        ));
-    }
-    if let Some(call) = example_calls(deployed, &session.settings.ingress).first() {
+    if let Some(call) = example_calls(deployed, ingress).first() {
         screen.line(format_args!("try: {}", escape_controls(call)))?;
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! The commands, one module each: its flags and what it does.
 
 pub mod bench;
+pub mod build;
 pub mod call;
 pub mod chaos;
 pub mod cluster;
@@ -10,6 +11,7 @@ pub mod config;
 pub mod dead_letters;
 pub mod deploy;
 pub mod dev;
+pub mod doctor;
 pub mod entities;
 mod entity_rows;
 pub mod events;
@@ -25,8 +27,10 @@ pub mod snapshot;
 pub mod sql;
 pub mod status;
 pub mod subscriptions;
+pub mod test;
 pub mod timers;
 pub mod trace;
+pub mod types;
 pub mod undeploy;
 pub mod up;
 pub mod views;

@@ -7,16 +7,19 @@ use serde_json::json;
 use crate::{
     error::CliError,
     output::Screen,
-    project::{ProjectName, create_project},
+    project::{Language, ProjectName, create_project},
 };
 
 /// Create an entity project.
 ///
-/// The project is a Rust crate with a small entity, its tests, its manifest and the SDK.
+/// The project has a small entity, its tests, its manifest and the SDK.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Name of the project and of the entity type, as in shopping-cart
     name: String,
+    /// Language of the entity
+    #[arg(long, default_value = "rust")]
+    lang: Language,
     /// Directory to create [default: the name of the project]
     #[arg(long, value_name = "DIR")]
     path: Option<PathBuf>,
@@ -30,7 +33,7 @@ pub fn run(args: &Args) -> Result<(), CliError> {
     let screen = Screen::new(args.json);
     let name = ProjectName::new(&args.name)?;
     let path = args.path.clone().unwrap_or_else(|| PathBuf::from(name.entity_type.as_str()));
-    let created = create_project(&name, &path)?;
+    let created = create_project(&name, args.lang, &path)?;
     let directory = path.display();
     if screen.json {
         let files: Vec<_> = created.files.iter().map(|path| path.display().to_string()).collect();
@@ -41,9 +44,13 @@ pub fn run(args: &Args) -> Result<(), CliError> {
     for file in &created.files {
         screen.line(format_args!("  {directory}/{}", file.display()))?;
     }
-    screen.line(format_args!("  {directory}/vendor/stead-sdk ({} files)", created.sdk_files))?;
     screen.line(format_args!(
-        "\nCreated the project {} in {directory}. Next steps:\n\n  cd {directory}\n  cargo test\n  stead dev\n\n\
+        "  {directory}/{} ({} files)",
+        args.lang.sdk_directory(),
+        created.sdk_files
+    ))?;
+    screen.line(format_args!(
+        "\nCreated the project {} in {directory}. Next steps:\n\n  cd {directory}\n  stead test\n  stead dev\n\n\
          `stead dev` runs the entity on a temporary node and redeploys it on every change.\n\
          To deploy it to a running node: stead deploy --build",
         name.entity_type

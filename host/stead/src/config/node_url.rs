@@ -20,6 +20,13 @@ impl NodeUrl {
         &self.authority
     }
 
+    /// The URL of another server on the same host.
+    pub fn with_port(&self, port: u16) -> Self {
+        let with_port = self.authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']'));
+        let host = with_port.map_or(self.authority.as_str(), |(host, _)| host);
+        Self { authority: format!("{host}:{port}"), prefix: String::new() }
+    }
+
     /// The path prefix: empty, or `/prefix`.
     pub fn prefix(&self) -> &str {
         &self.prefix

@@ -11,7 +11,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use futures::FutureExt as _;
 use stead_cluster::{Cluster, ClusterThreads};
-use stead_ingress::{serve_admin, serve_ingress};
+use stead_ingress::{AdminOptions, serve_admin, serve_ingress};
 use tokio::{net::TcpListener, sync::oneshot, task::JoinHandle};
 
 pub use open_files_limit::raise_open_files_limit;
@@ -79,7 +79,10 @@ pub async fn run_until(
         tokio::spawn(serve_admin(
             admin,
             cluster,
-            options::admin(&config, &memory, open_files_max),
+            AdminOptions {
+                ingress_address: Some(addresses.ingress),
+                ..options::admin(&config, &memory, open_files_max)
+            },
             stop_serving.requested(),
         )),
     ];

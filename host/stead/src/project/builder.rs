@@ -1,106 +1,136 @@
 //! Builds the component of a project.
 
-use std::{path::PathBuf, process::Stdio};
+use std::{
+    path::{Path, PathBuf},
+    process::Stdio,
+};
 
 use tokio::process::Command;
 
-use super::Project;
-use crate::{error::CliError, exit_code::ExitCode};
+use super::{Language, Project, read_component, toolchain};
+use crate::{error::CliError, exit_code::ExitCode, output::Screen};
 
-/// The build command of a project.
-#[derive(Debug, Clone)]
-pub struct Builder {
-    program: String,
-    arguments: Vec<String>,
-    /// The Rust target, if the command is not the user's.
-    target: Option<&'static str>,
+/// Where the compilers of Go, C and C++ leave their module.
+const MODULE_FILE: &str = "build/module.wasm";
+/// The component of all languages except Rust.
+const COMPONENT_FILE: &str = "build/entity.wasm";
+
+/// Builds a project with `command`, or else with the tools of its language. Returns the component's file. The output of the
+/// tools goes to standard error.
+pub async fn build(
+    project: &Project,
+    command: Option<&str>,
+    screen: &Screen,
+) -> Result<PathBuf, CliError> {
+    let builder = Builder { project, screen };
+    if let Some(command) = command {
+        builder.run(command).await?;
+        return project.newest_component(None);
+    }
+    let Some(language) = Language::detect(&project.directory) else {
+        return Err(CliError::usage(format!(
+            "{} is not a project in a known language",
+            project.directory.display()
+        ))
+        .hint("`stead new NAME` creates a project; --build-command builds any other"));
+    };
+    match builder.build(language).await {
+        Ok(component) => Ok(component),
+        Err(error) => {
+            let missing = toolchain::missing_tools(language, &project.directory).await;
+            Err(missing.iter().fold(error, |error, tool| {
+                error.hint(format!("install {}: {}", tool.name, tool.install))
+            }))
+        }
+    }
 }
 
-impl Builder {
-    /// Chooses the build command: `command` if given, `cargo component` if the project is
-    /// made for it and it is installed, else `cargo build`.
-    pub async fn for_project(project: &Project, command: Option<&str>) -> Result<Self, CliError> {
-        if let Some(command) = command {
-            return Ok(Self::new("sh", &["-c", command], None));
+struct Builder<'a> {
+    project: &'a Project,
+    screen: &'a Screen,
+}
+
+impl Builder<'_> {
+    async fn build(&self, language: Language) -> Result<PathBuf, CliError> {
+        match language {
+            Language::Rust => return self.cargo().await,
+            Language::Ts | Language::Js => {
+                self.install(
+                    "package.json",
+                    "node_modules",
+                    "npm install --no-audit --no-fund --loglevel error",
+                )
+                .await?;
+                self.run("npm run --silent build").await?;
+            }
+            Language::Python => {
+                let install = "python3 -m venv .venv && .venv/bin/pip install -q --disable-pip-version-check -r requirements.txt";
+                self.install("requirements.txt", ".venv", install).await?;
+                self.run(&format!(".venv/bin/python -m stead.build entity {COMPONENT_FILE}"))
+                    .await?;
+            }
+            Language::Go => {
+                self.run(&format!("GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -trimpath -buildvcs=false -o {MODULE_FILE}")).await?;
+                self.componentize()?;
+            }
+            Language::C | Language::Cpp => {
+                self.run("make --silent").await?;
+                self.componentize()?;
+            }
         }
-        if !project.is_rust() {
-            let directory = project.directory.display();
-            return Err(CliError::usage(format!("{directory} has no Cargo.toml")).hint(
-                "for other languages, pass --build-command, as in --build-command 'npm run build'",
-            ));
-        }
-        if project.uses_cargo_component() && has_cargo_component().await {
-            let arguments = ["component", "build", "--release"];
-            return Ok(Self::new("cargo", &arguments, Some("wasm32-wasip1")));
-        }
-        let arguments = ["build", "--release", "--target", "wasm32-wasip2"];
-        Ok(Self::new("cargo", &arguments, Some("wasm32-wasip2")))
+        self.project.newest_component(None)
     }
 
-    fn new(program: &str, arguments: &[&str], target: Option<&'static str>) -> Self {
-        let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
-        Self { program: program.into(), arguments, target }
-    }
-
-    /// The command as a user would type it.
-    pub fn command_line(&self) -> String {
-        match self.arguments.as_slice() {
-            [flag, command] if self.program == "sh" && flag == "-c" => command.clone(),
-            arguments => format!("{} {}", self.program, arguments.join(" ")),
-        }
-    }
-
-    /// Builds the project and returns the component's file. The command's output goes to
-    /// standard error.
-    pub async fn build(&self, project: &Project) -> Result<PathBuf, CliError> {
-        let build_error = |reason: String| {
-            CliError::new(ExitCode::BuildFailed, format!("`{}` {reason}", self.command_line()))
+    async fn cargo(&self) -> Result<PathBuf, CliError> {
+        let project = self.project;
+        let has_tool = project.uses_cargo_component()
+            && toolchain::succeeds("cargo component --version", &project.directory).await;
+        let (command, target) = match has_tool {
+            true => ("cargo component build --release", "wasm32-wasip1"),
+            false => ("cargo build --release --target wasm32-wasip2", "wasm32-wasip2"),
         };
-        let status = Command::new(&self.program)
-            .args(&self.arguments)
-            .current_dir(&project.directory)
+        self.run(command).await?;
+        // The project's Cargo configuration may choose another target.
+        project.newest_component(Some(target)).or_else(|_| project.newest_component(None))
+    }
+
+    /// Installs the packages that `list` names into `directory`, unless the list is the same as last time.
+    async fn install(&self, list: &str, directory: &str, command: &str) -> Result<(), CliError> {
+        let (list, installed) = (self.path(list), self.path(directory).join(".stead-installed"));
+        let wanted = std::fs::read(&list).map_err(|error| CliError::file("read", &list, &error))?;
+        if std::fs::read(&installed).is_ok_and(|installed| installed == wanted) {
+            return Ok(());
+        }
+        self.run(command).await?;
+        // A member of an npm workspace has no such directory. Its packages are checked for each build.
+        let _ = std::fs::write(&installed, &wanted);
+        Ok(())
+    }
+
+    fn componentize(&self) -> Result<(), CliError> {
+        let (component, path) =
+            (read_component(&self.path(MODULE_FILE))?, self.path(COMPONENT_FILE));
+        std::fs::write(&path, component.bytes)
+            .map_err(|error| CliError::file("write", &path, &error))
+    }
+
+    async fn run(&self, command: &str) -> Result<(), CliError> {
+        self.screen.detail(command);
+        let failure =
+            |reason: String| CliError::new(ExitCode::BuildFailed, format!("`{command}` {reason}"));
+        let status = Command::new("/bin/sh")
+            .args(["-c", command])
+            .current_dir(&self.project.directory)
             .stdin(Stdio::null())
             .stdout(std::io::stderr())
             .kill_on_drop(true)
             .status()
             .await
-            .map_err(|error| build_error(format!("could not be started: {error}")))?;
-        if !status.success() {
-            let error = build_error(format!("failed ({status})"));
-            return Err(match self.target {
-                Some(target) if is_target_missing(target).await => {
-                    error.hint(format!("install the Rust target: rustup target add {target}"))
-                }
-                _ => error,
-            });
-        }
-        // The project's Cargo configuration may choose another target.
-        match project.newest_component(self.target) {
-            Ok(path) => Ok(path),
-            Err(_) => project.newest_component(None),
-        }
+            .map_err(|error| failure(format!("could not be started: {error}")))?;
+        if status.success() { Ok(()) } else { Err(failure(format!("failed ({status})"))) }
     }
-}
 
-/// Whether Rust's standard library for a target is not installed.
-async fn is_target_missing(target: &str) -> bool {
-    let output = Command::new("rustc")
-        .args(["--print", "target-libdir", "--target", target])
-        .stdin(Stdio::null())
-        .output()
-        .await;
-    output.is_ok_and(|output| {
-        let directory = String::from_utf8_lossy(&output.stdout);
-        output.status.success() && !std::path::Path::new(directory.trim()).is_dir()
-    })
-}
-
-async fn has_cargo_component() -> bool {
-    let version = Command::new("cargo")
-        .args(["component", "--version"])
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status();
-    version.await.is_ok_and(|status| status.success())
+    fn path(&self, relative: impl AsRef<Path>) -> PathBuf {
+        self.project.directory.join(relative)
+    }
 }

@@ -13,6 +13,7 @@ use crate::error::CliError;
 
 /// Bounds the memory for one component. The node's own limit is lower.
 const COMPONENT_BYTES_MAX: u64 = 1 << 30;
+const MODULE_HEADER: &[u8] = b"\0asm\x01\0\0\0";
 
 /// A component and the file it was read from.
 #[derive(Debug, Clone)]
@@ -28,7 +29,7 @@ impl Component {
     }
 }
 
-/// Reads a component file.
+/// Reads a component file. A module that was built with the SDK for Go or C becomes a component.
 ///
 /// # Errors
 /// Also if the file is something else. The error says what it is.
@@ -39,6 +40,16 @@ pub fn read_component(path: &Path) -> Result<Component, CliError> {
         return Err(CliError::failed(format!("{path} exceeds {COMPONENT_BYTES_MAX} bytes")));
     }
     let bytes = std::fs::read(path).map_err(|error| CliError::file("read", path, &error))?;
+    if bytes.starts_with(MODULE_HEADER) {
+        let bytes = stead_adapter::componentize(&bytes).map_err(|error| {
+            CliError::failed(format!(
+                "{} is a core WebAssembly module, and {error}",
+                path.display()
+            ))
+            .hint("build it with `stead build`")
+        })?;
+        return Ok(Component { path: path.to_owned(), bytes: bytes.into() });
+    }
     check_format(&bytes).map_err(|(actual, hint)| {
         CliError::failed(format!("{} is {actual}", path.display())).hint(hint)
     })?;
@@ -59,10 +70,7 @@ fn check_format(bytes: &[u8]) -> Result<(), (String, &'static str)> {
     // A WebAssembly binary starts with `\0asm`, a version (2 bytes) and a layer (2 bytes).
     match bytes {
         [b'\0', b'a', b's', b'm', _, _, 1, 0, ..] => Ok(()),
-        [b'\0', b'a', b's', b'm', 1, 0, 0, 0, ..] => Err((
-            "a core WebAssembly module, not a component".into(),
-            "build it for wasm32-wasip2 or with cargo component",
-        )),
+
         [b'\0', b'a', b's', b'm', ..] => {
             Err(("WebAssembly of an unknown kind, not a component".into(), "rebuild it"))
         }
@@ -91,7 +99,6 @@ mod tests {
     #[test]
     fn error_says_what_the_file_is() {
         for (bytes, part) in [
-            (&b"\0asm\x01\0\0\0rest"[..], "a core WebAssembly module"),
             (&b"\0asm\x01\0\x02\0"[..], "an unknown kind"),
             (&b""[..], "empty"),
             (&b"(component)"[..], "WebAssembly text"),

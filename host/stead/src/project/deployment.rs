@@ -6,13 +6,14 @@ use http::{HeaderValue, Method};
 use serde_json::{Value, json};
 use stead_api::{ComponentInfo, DeployedType};
 use stead_model::Manifest;
+use stead_schemas::Interface;
 
-use super::Component;
+use super::{Component, compatibility::breaking_changes};
 use crate::{
     client::{Client, Request, type_path},
     error::CliError,
     exit_code::ExitCode,
-    output::{Screen, bytes_bar, spinner},
+    output::{Screen, bytes_bar, escape_controls, spinner},
 };
 
 /// The minimum timeout of a deployment: the node compiles the component meanwhile.
@@ -24,49 +25,63 @@ pub struct Deployment {
     pub deployed: DeployedType,
     /// Whether the same component and manifest were already deployed.
     pub unchanged: bool,
-    /// The events that only the previous version had.
-    pub missing_events: Vec<String>,
+    /// What the deployment has broken, because it was forced.
+    pub breaking_changes: Vec<String>,
 }
 
 impl Deployment {
-    /// The deployed type as the admin API returns it, with the members `unchanged` and `missing-events`.
+    /// The deployed type as the admin API returns it, with the members `unchanged` and `breaking-changes`.
     pub fn to_json(&self) -> Result<Value, CliError> {
         let mut document =
             serde_json::to_value(&self.deployed).map_err(|e| CliError::failed(e.to_string()))?;
         if let Some(document) = document.as_object_mut() {
             document.insert("unchanged".into(), Value::Bool(self.unchanged));
-            document.insert("missing-events".into(), json!(self.missing_events));
+            document.insert("breaking-changes".into(), json!(self.breaking_changes));
         }
         Ok(document)
     }
 }
 
-/// Deploys a component with a manifest, unless both are already deployed.
+/// Deploys a component with a manifest, unless both are already deployed. Breaking changes need `force`.
 pub async fn deploy(
     admin: &Client,
     component: &Component,
     manifest: &Manifest,
+    force: bool,
     screen: &Screen,
 ) -> Result<Deployment, CliError> {
     let name = &manifest.entity_type;
     let path = type_path(name);
     let previous = match fetch_deployed_type(admin, &path).await? {
         Some(current) if current.component == component.hash() && current.manifest == *manifest => {
-            let missing_events = Vec::new();
-            return Ok(Deployment { deployed: current, unchanged: true, missing_events });
+            let breaking_changes = Vec::new();
+            return Ok(Deployment { deployed: current, unchanged: true, breaking_changes });
         }
         previous => previous,
     };
     let uploaded = upload(admin, component, screen).await?;
+    let new = Interface { manifest, description: &uploaded.description };
+    let breaking_changes = match breaking_changes(admin, previous.as_ref(), new, screen).await {
+        Err(error) if force => vec![error.message],
+        changes => changes?,
+    };
+    let changes = breaking_changes.iter().map(|change| escape_controls(change));
+    if !force && !breaking_changes.is_empty() {
+        let error = CliError::new(
+            ExitCode::Incompatible,
+            format!("the new version of {name} would break callers or replay"),
+        );
+        return Err(changes
+            .fold(error, CliError::hint)
+            .hint("nothing was deployed; --force deploys the version anyway"));
+    }
+    changes.for_each(|change| screen.warning(change));
     let action = format!("deploying {name}");
     let _spinner = spinner(screen, &action);
     let body = json!({"component": uploaded.component, "manifest": manifest});
     let request = Request::new(Method::PUT, path).json(&body);
     let deployed: DeployedType = admin.send(&action, request).await?.json(&action)?;
-    let events = previous.into_iter().flat_map(|previous| previous.description.events);
-    let is_missing = |name: &String| !deployed.description.has_event(name);
-    let missing_events = events.map(|event| event.name).filter(is_missing).collect();
-    Ok(Deployment { deployed, unchanged: false, missing_events })
+    Ok(Deployment { deployed, unchanged: false, breaking_changes })
 }
 
 /// Fetches the type at a path of the admin API. `None` if it isn't deployed.

@@ -1,3 +1,3 @@
-//! The project template and the SDK's sources, embedded by `build.rs`.
+//! The project templates and the SDKs' sources, embedded by `build.rs`.
 
 include!(concat!(env!("OUT_DIR"), "/embedded.rs"));

@@ -2,23 +2,28 @@
 
 mod builder;
 mod cargo_package;
+mod compatibility;
 mod component;
 mod deployment;
 mod embedded;
 mod example_calls;
+mod language;
 mod manifest;
 mod project_directory;
 mod project_name;
 mod schema_example;
 mod source_watcher;
 mod template;
+mod toolchain;
 
-pub use builder::Builder;
+pub use builder::build;
 pub use component::{Component, read_component};
 pub use deployment::{DEPLOY_TIMEOUT_MIN, Deployment, deploy, fetch_deployed_type};
 pub use example_calls::example_calls;
+pub use language::Language;
 pub use manifest::{MANIFEST_FILE, read_manifest};
 pub use project_directory::Project;
 pub use project_name::ProjectName;
 pub use source_watcher::SourceWatcher;
 pub use template::create_project;
+pub use toolchain::missing_tools;

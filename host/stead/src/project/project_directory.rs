@@ -39,11 +39,6 @@ impl Project {
         Ok(Self { directory, package })
     }
 
-    /// Whether it is a Rust project.
-    pub fn is_rust(&self) -> bool {
-        self.package.is_some()
-    }
-
     /// Whether the project is made for `cargo component`.
     pub fn uses_cargo_component(&self) -> bool {
         self.package.as_ref().is_some_and(|package| package.uses_cargo_component)
@@ -88,10 +83,7 @@ impl Project {
             let state = if path.exists() { "is not a component" } else { "does not exist" };
             error = error.hint(format!("{} {state}", path.display()));
         }
-        error.hint(match self.is_rust() {
-            true => "build it with `cargo build --release --target wasm32-wasip2`, or pass --build",
-            false => "pass the component's file, or the build command with --build-command",
-        })
+        error.hint("build it with `stead build`, or pass --build")
     }
 }
 

@@ -4,7 +4,7 @@ use stead_model::EntityType;
 
 use crate::error::CliError;
 
-/// Names that Rust, Cargo, the SDK or the template itself use in the generated code.
+/// Names that the languages, their SDKs or the templates use in the generated code.
 const RESERVED_NAMES: &str = "\
     abstract after alloc as async await become box break build bytes const context continue \
     core crate debug decremented default deps deserialize do dyn else ending entity enum err \
@@ -13,15 +13,15 @@ const RESERVED_NAMES: &str = "\
     priv proc-macro pub query-context ref rejection result return schemars self serde \
     serde-json serialize some static std stead-sdk stead-sdk-macros string struct super test \
     trace trait true try type typeof unsafe unsized use value vec virtual warn where while \
-    yield";
+    yield amount annotated below-zero limits stead";
 
-/// The name of a new project, checked to give valid Rust code.
+/// The name of a new project, checked to give valid code in all languages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProjectName {
     /// The name of the project and of its entity type: `shopping-cart`.
     pub entity_type: EntityType,
-    /// The name of the Rust type: `ShoppingCart`.
-    pub rust_type: String,
+    /// The name of the struct or class: `ShoppingCart`.
+    pub type_name: String,
 }
 
 impl ProjectName {
@@ -42,10 +42,10 @@ impl ProjectName {
             return Err(invalid("hyphens must be single and between words"));
         }
         if RESERVED_NAMES.split(' ').any(|reserved| reserved == name) {
-            return Err(invalid("it has another meaning in Rust or the SDK"));
+            return Err(invalid("it has another meaning in a language or its SDK"));
         }
-        let rust_type = name.split('-').map(capitalize).collect();
-        Ok(Self { entity_type, rust_type })
+        let type_name = name.split('-').map(capitalize).collect();
+        Ok(Self { entity_type, type_name })
     }
 }
 
@@ -66,9 +66,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rust_type_is_in_camel_case() {
+    fn type_name_is_in_camel_case() {
         let name = ProjectName::new("shopping-cart2").expect("a valid name");
-        assert_eq!(name.rust_type, "ShoppingCart2");
+        assert_eq!(name.type_name, "ShoppingCart2");
     }
 
     #[test]

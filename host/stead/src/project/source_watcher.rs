@@ -84,7 +84,7 @@ fn hash_directory(directory: &Path, hasher: &mut DefaultHasher, files_left: &mut
 
 fn is_ignored(name: &str) -> bool {
     name.starts_with('.')
-        || name == "Cargo.lock"
+        || matches!(name, "Cargo.lock" | "package-lock.json")
         || name.ends_with(".wasm")
         || IGNORED_DIRECTORIES.contains(&name)
 }

@@ -5,11 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{ProjectName, embedded};
+use super::{Language, ProjectName, embedded};
 use crate::error::CliError;
-
-/// The SDK's directory in a project.
-const SDK_DIRECTORY: &str = "vendor/stead-sdk";
 
 /// A project that was created.
 #[derive(Debug)]
@@ -24,7 +21,11 @@ pub struct CreatedProject {
 type File = (PathBuf, Vec<u8>);
 
 /// Creates a project in a directory that is empty or doesn't exist.
-pub fn create_project(name: &ProjectName, directory: &Path) -> Result<CreatedProject, CliError> {
+pub fn create_project(
+    name: &ProjectName,
+    language: Language,
+    directory: &Path,
+) -> Result<CreatedProject, CliError> {
     match std::fs::read_dir(directory) {
         Ok(mut entries) => {
             if entries.next().is_some() {
@@ -35,7 +36,7 @@ pub fn create_project(name: &ProjectName, directory: &Path) -> Result<CreatedPro
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         Err(error) => return Err(CliError::file("read", directory, &error)),
     }
-    let (project, sdk) = (project_files(name), sdk_files());
+    let (project, sdk) = (project_files(name, language), sdk_files(language));
     for (path, contents) in project.iter().chain(&sdk) {
         write_new_file(&directory.join(path), contents)?;
     }
@@ -43,12 +44,26 @@ pub fn create_project(name: &ProjectName, directory: &Path) -> Result<CreatedPro
     Ok(CreatedProject { files, sdk_files: sdk.len() })
 }
 
-fn project_files(name: &ProjectName) -> Vec<File> {
+/// The embedded files in a directory, with their paths in it.
+fn files_in(
+    files: &'static [(&str, &[u8])],
+    directory: &'static str,
+) -> impl Iterator<Item = (&'static str, &'static [u8])> {
+    files.iter().filter_map(move |(path, contents)| {
+        Some((path.strip_prefix(directory)?.strip_prefix('/')?, *contents))
+    })
+}
+
+fn project_files(name: &ProjectName, language: Language) -> Vec<File> {
     let fill = |text: &str| {
-        text.replace("{{name}}", name.entity_type.as_str()).replace("{{Struct}}", &name.rust_type)
+        text.replace("{{name}}", name.entity_type.as_str())
+            .replace("{{Struct}}", &name.type_name)
+            .replace("{{source}}", language.source_file())
+            .replace("{{sdk}}", language.sdk_directory())
+            .replace("{{test}}", language.test_command())
     };
-    embedded::TEMPLATE
-        .iter()
+    files_in(embedded::TEMPLATES, "common")
+        .chain(files_in(embedded::TEMPLATES, language.name()))
         .map(|(path, contents)| {
             let path = match path.strip_suffix(".tmpl").unwrap_or(path) {
                 // Named without a dot in the template, where git would apply it.
@@ -64,10 +79,9 @@ fn project_files(name: &ProjectName) -> Vec<File> {
         .collect()
 }
 
-fn sdk_files() -> Vec<File> {
-    embedded::SDK
-        .iter()
-        .map(|(path, contents)| (Path::new(SDK_DIRECTORY).join(path), contents.to_vec()))
+fn sdk_files(language: Language) -> Vec<File> {
+    files_in(embedded::SDKS, language.base().name())
+        .map(|(path, contents)| (Path::new(language.sdk_directory()).join(path), contents.to_vec()))
         .collect()
 }
 
@@ -98,7 +112,7 @@ mod tests {
 
     #[test]
     fn all_placeholders_of_the_template_are_replaced() {
-        let project = project_files(&name("shopping-cart"));
+        let project = project_files(&name("shopping-cart"), Language::Rust);
         for (path, contents) in &project {
             let (path, text) = (path.display(), String::from_utf8_lossy(contents));
             assert!(!text.contains("{{name}}") && !text.contains("{{Struct}}"), "{path}: {text}");
@@ -111,11 +125,11 @@ mod tests {
 
     #[test]
     fn sdk_is_complete() {
-        let sdk = sdk_files();
+        let sdk = sdk_files(Language::Rust);
         for (path, part) in [
             ("vendor/stead-sdk/Cargo.toml", "name = \"stead-sdk\""),
             ("vendor/stead-sdk/macros/Cargo.toml", "stead-sdk-macros"),
-            ("vendor/stead-sdk/wit/entity.wit", "package stead:entity"),
+            ("vendor/stead-sdk/src/guest/bindings.rs", "stead:entity/guest"),
         ] {
             assert!(text_of(&sdk, path).contains(part), "{path}");
         }
@@ -123,7 +137,7 @@ mod tests {
 
     #[test]
     fn manifest_of_the_template_is_valid() {
-        let text = text_of(&project_files(&name("counter")), "entity.toml");
+        let text = text_of(&project_files(&name("counter"), Language::Rust), "entity.toml");
         let manifest: stead_model::Manifest = toml::from_str(&text).expect("a manifest");
         assert_eq!(manifest.entity_type.as_str(), "counter");
     }
@@ -132,14 +146,18 @@ mod tests {
     fn existing_files_are_never_overwritten() {
         let directory = tempfile::tempdir().expect("a directory");
         std::fs::write(directory.path().join("existing"), "x").expect("written");
-        let error = create_project(&name("counter"), directory.path()).expect_err("not empty");
+        let error = create_project(&name("counter"), Language::Rust, directory.path())
+            .expect_err("not empty");
         assert!(error.message.contains("not empty"), "{}", error.message);
         assert_eq!(std::fs::read_dir(directory.path()).expect("readable").count(), 1);
 
         let new = directory.path().join("counter");
-        let created = create_project(&name("counter"), &new).expect("created");
+        let created = create_project(&name("counter"), Language::Rust, &new).expect("created");
         assert!(created.sdk_files > 5);
         assert!(new.join("src/lib.rs").is_file());
-        assert!(create_project(&name("counter"), &new).is_err(), "now the directory exists");
+        assert!(
+            create_project(&name("counter"), Language::Rust, &new).is_err(),
+            "now the directory exists"
+        );
     }
 }

@@ -45,15 +45,19 @@ fn deploy_uploads_component_and_manifest() {
     let node = FakeNode::new([
         FakeResponse::problem(404, "unknown-type", &[]),
         info(),
+        FakeResponse::problem(404, "unknown-type", &[]),
         FakeResponse::json(200, &deployed(&hash())),
     ]);
     let output = node.run(&["deploy", text(&path)]);
     assert_eq!(output.exit_code, 0, "{}", output.stderr);
-    assert_eq!(node.request_lines(), ["GET /types/cart", "POST /components", "PUT /types/cart"]);
+    assert_eq!(
+        node.request_lines(),
+        ["GET /types/cart", "POST /components", "GET /types/cart/versions", "PUT /types/cart"]
+    );
     let requests = node.requests();
     assert_eq!(requests[1].body, COMPONENT);
-    assert_eq!(requests[2].json()["component"], json!(hash()));
-    assert_eq!(requests[2].json()["manifest"]["isolation"], json!("entity"));
+    assert_eq!(requests[3].json()["component"], json!(hash()));
+    assert_eq!(requests[3].json()["manifest"]["isolation"], json!("entity"));
     assert!(output.stdout.contains("deployed cart version 3"), "{}", output.stdout);
     assert!(output.stdout.contains("commands: add-item"), "{}", output.stdout);
     let curl = "/entities/cart/1/add-item";

@@ -14,7 +14,7 @@ use crate::{
     node::{self, NodeAddresses, Shutdown},
     output::{Screen, escape_controls},
     project::{
-        Builder, DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, SourceWatcher, deploy,
+        DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, SourceWatcher, build, deploy,
         example_calls, read_component, read_manifest,
     },
     runtime,
@@ -29,7 +29,7 @@ pub struct Args {
     /// Project directory
     #[arg(default_value = ".")]
     path: PathBuf,
-    /// Build command [default: cargo component build, or cargo build]
+    /// Build command [default: that of `stead build`]
     #[arg(long, value_name = "COMMAND")]
     build_command: Option<String>,
     /// Also watch this directory; can be repeated
@@ -137,7 +137,6 @@ async fn build_loop(
     component_size_max: ByteSize,
     screen: &Screen,
 ) -> Result<(), CliError> {
-    let builder = Builder::for_project(project, args.build_command.as_deref()).await?;
     let admin = Client::new(addresses.admin.into(), DEPLOY_TIMEOUT_MIN, "--admin-listen");
     let ingress = NodeUrl::from(addresses.ingress);
     let mut directories = vec![project.directory.clone()];
@@ -146,8 +145,8 @@ async fn build_loop(
     loop {
         // Created before the build, so that changes during the build are noticed.
         let mut watcher = SourceWatcher::new(directories.clone());
-        screen.detail(builder.command_line());
-        match build_and_deploy(&builder, project, &admin, component_size_max, screen).await {
+
+        match build_and_deploy(args, project, &admin, component_size_max, screen).await {
             Ok(Deployment { deployed, unchanged, .. }) => {
                 let name = &deployed.manifest.entity_type;
                 let state = if unchanged { "unchanged" } else { "deployed" };
@@ -175,13 +174,13 @@ async fn build_loop(
 }
 
 async fn build_and_deploy(
-    builder: &Builder,
+    args: &Args,
     project: &Project,
     admin: &Client,
     component_size_max: ByteSize,
     screen: &Screen,
 ) -> Result<Deployment, CliError> {
-    let path = builder.build(project).await?;
+    let path = build(project, args.build_command.as_deref(), screen).await?;
     let component = read_component(&path)?;
     let size = u64::try_from(component.bytes.len()).unwrap_or(u64::MAX);
     if size > component_size_max.0 {
@@ -192,5 +191,6 @@ async fn build_and_deploy(
         .hint("--set admin.component-size-max=SIZE raises the limit"));
     }
     let manifest = read_manifest(&project.directory.join(MANIFEST_FILE), None)?;
-    deploy(admin, &component, &manifest, screen).await
+    // During development, a breaking change is only a warning.
+    deploy(admin, &component, &manifest, true, screen).await
 }

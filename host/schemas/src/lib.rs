@@ -1,0 +1,21 @@
+//! Everything that is derived from the JSON Schemas in a type's description.
+//!
+//! An [`Interface`] is the part of a type that callers see. [`openapi`] and [`tools`] pass its schemas on.
+//! [`protobuf`], [`clients`] and [`compatibility`] work on a [`Shape`], which is the structure of a schema.
+//!
+//! Schemas come from guests. They may be invalid, recursive or huge.
+
+#![forbid(unsafe_code)]
+
+pub mod clients;
+pub mod compatibility;
+mod definitions;
+mod interface;
+mod names;
+pub mod openapi;
+pub mod protobuf;
+mod shape;
+pub mod tools;
+
+pub use interface::{Content, Endpoint, Interface};
+pub use shape::{Bounds, Field, Object, Shape};

@@ -1,0 +1,55 @@
+//! `stead types`: prints a typed client.
+
+use serde_json::json;
+use stead_api::DeployedType;
+use stead_model::EntityType;
+use stead_schemas::{Interface, clients};
+
+use crate::{
+    client::{Request, type_path},
+    client_flags::ClientFlags,
+    error::CliError,
+};
+
+/// Print a typed HTTP client for a deployed type.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The entity type
+    #[arg(value_name = "TYPE")]
+    entity_type: EntityType,
+    /// Language of the client
+    #[arg(long)]
+    lang: ClientLanguage,
+    #[command(flatten)]
+    pub client: ClientFlags,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum ClientLanguage {
+    #[value(alias = "typescript")]
+    Ts,
+    #[value(alias = "py")]
+    Python,
+    Rust,
+}
+
+/// Fetches the type's description and prints the client.
+pub async fn run(args: &Args) -> Result<(), CliError> {
+    let session = args.client.open()?;
+    let action = format!("fetching {}", args.entity_type);
+    let deployed: DeployedType = session
+        .admin
+        .send(&action, Request::get(type_path(&args.entity_type)))
+        .await?
+        .json(&action)?;
+    let interface = Interface { manifest: &deployed.manifest, description: &deployed.description };
+    let source = match args.lang {
+        ClientLanguage::Ts => clients::typescript(interface),
+        ClientLanguage::Python => clients::python(interface),
+        ClientLanguage::Rust => clients::rust(interface),
+    };
+    match session.screen.json {
+        true => session.screen.json(&json!({"version": deployed.version, "source": source})),
+        false => session.screen.line(source.trim_end()),
+    }
+}

@@ -1,0 +1,132 @@
+// The entity of src/lib.rs in Go.
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"stead"
+)
+
+type (
+	Probe struct {
+		Total int64    `json:"total"`
+		Notes []string `json:"notes"`
+	}
+	Added struct {
+		Amount int64 `json:"amount"`
+	}
+	Noted struct {
+		Text string `json:"text"`
+	}
+	Stamped  struct{}
+	Addition struct {
+		Added
+		Times uint32 `json:"times" default:"1"`
+	}
+	Values struct {
+		Ratio  float64           `json:"ratio"`
+		Flag   bool              `json:"flag"`
+		Items  []uint32          `json:"items"`
+		Labels map[string]string `json:"labels"`
+		Inner  *Noted            `json:"inner"`
+	}
+)
+
+var _ = stead.Export("",
+	stead.Command("add", "", Probe.add),
+	stead.Command("note", "", Probe.note),
+	stead.Command("stamp", "", Probe.stamp),
+	stead.Command("inspect", "", Probe.inspect),
+	stead.Command("notify", "", Probe.notify),
+	stead.Command("answered", "", Probe.answered),
+	stead.Command("remove", "", Probe.remove),
+	stead.Command("misbehave", "", Probe.misbehave),
+	stead.Query("state", "", func(p Probe) Probe { return p }),
+	stead.QueryWith("echo", "", echo[Values]),
+	stead.QueryWith("echo-bytes", "", echo[[]byte]),
+	stead.Event("added", "", func(p *Probe, e Added) { p.Total += e.Amount }, "increased"),
+	stead.Event("noted", "", func(p *Probe, e Noted) { p.Notes = append(p.Notes, e.Text) }),
+	stead.Event("stamped", "", func(p *Probe, _ Stamped) { p.Notes = append(p.Notes, fmt.Sprint(time.Now().Unix())) }),
+)
+
+func (Probe) add(ctx *stead.Context, a Addition) (stead.After[Probe, int64], error) {
+	for range a.Times {
+		ctx.Record(a.Added)
+	}
+	if a.Amount < 0 {
+		return nil, stead.Reject(409, "negative", "It is negative.").With(a.Added)
+	}
+	return func(p Probe) int64 { return p.Total }, nil
+}
+
+func (p Probe) note(ctx *stead.Context, note Noted) ([]string, error) {
+	fmt.Println("noting", note.Text)
+	ctx.Record(note)
+	return p.Notes, nil
+}
+
+func (Probe) stamp(ctx *stead.Context, _ stead.None) (int64, error) {
+	ctx.Record(Stamped{})
+	return time.Now().Unix(), nil
+}
+
+func (Probe) inspect(ctx *stead.Context, _ stead.None) (string, error) {
+	if ctx.RandomUUID() == ctx.RandomUUID() {
+		panic("not random")
+	}
+	return fmt.Sprintf("%s/%s %d %s:%s", ctx.EntityType(), ctx.ID, ctx.Now().UnixMilli(), ctx.Sender().Kind, ctx.Sender().Name), nil
+}
+
+func (Probe) notify(ctx *stead.Context, none stead.None) (stead.None, error) {
+	ctx.Send(stead.Message{To: "probe/2", Command: "add", Body: Added{1}, RespondWith: "answered", Context: "first"})
+	ctx.Publish("news", "a", 7)
+	ctx.Request(stead.HTTPRequest{
+		Method: "POST", URL: "https://example.com/", Body: 7, RetryFor: time.Second,
+		Headers: map[string]string{"a": "b"}, SecretHeaders: map[string]string{"authorization": "token"},
+	})
+	ctx.SetTimer(stead.Timer{Name: "after", Command: "add", Body: Added{1}, After: 0})
+	ctx.SetTimer(stead.Timer{Name: "at", Command: "stamp", At: time.Unix(5, 0)})
+	ctx.SetTimer(stead.Timer{Name: "every", Command: "stamp", Every: time.Minute})
+	ctx.SetTimer(stead.Timer{Name: "cron", Command: "stamp", Cron: "0 8 * * *"})
+	ctx.CancelTimer("every")
+	return none, nil
+}
+
+func (Probe) answered(ctx *stead.Context, response stead.Response[int64, string]) (stead.None, error) {
+	if response.Rejection != nil {
+		ctx.Record(Noted{response.Rejection.Code})
+	} else {
+		ctx.Record(Added{*response.Reply})
+	}
+	return stead.None{}, nil
+}
+
+func (Probe) remove(ctx *stead.Context, purge bool) (stead.None, error) {
+	ctx.Delete(map[bool]stead.Deletion{false: stead.KeepEvents, true: stead.PurgeEvents}[purge])
+	return stead.None{}, nil
+}
+
+var allocated []byte
+
+func (Probe) misbehave(ctx *stead.Context, how string) (stead.None, error) {
+	ctx.Record(Stamped{})
+	switch how {
+	case "loop":
+		for {
+		}
+	case "recurse":
+		recurse()
+	case "allocate":
+		allocated = make([]byte, 200<<20)
+	default:
+		panic("on purpose")
+	}
+	return stead.None{}, nil
+}
+
+func recurse() int { return recurse() + 1 }
+
+func echo[T any](_ Probe, _ stead.QueryContext, value T) (T, error) { return value, nil }
+
+func main() {}
