@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::{HeaderValue, Method};
 use serde_json::{Value, json};
 use stead_api::{ComponentInfo, DeployedType};
-use stead_model::Manifest;
+use stead_model::{Manifest, topic};
 use stead_schemas::Interface;
 
 use super::{Component, compatibility::breaking_changes};
@@ -61,7 +61,13 @@ pub async fn deploy(
     };
     let uploaded = upload(admin, component, screen).await?;
     let new = Interface { manifest, description: &uploaded.description };
-    let breaking_changes = match breaking_changes(admin, previous.as_ref(), new, screen).await {
+    // The node never replaces a topic by an entity type or the reverse, and gives a better reason.
+    let is_topic = component.bytes == topic::COMPONENT;
+    let changes = match is_topic || previous.as_ref().is_some_and(DeployedType::is_topic) {
+        true => Ok(Vec::new()),
+        false => breaking_changes(admin, previous.as_ref(), new, screen).await,
+    };
+    let breaking_changes = match changes {
         Err(error) if force => vec![error.message],
         changes => changes?,
     };
