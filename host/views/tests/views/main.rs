@@ -109,9 +109,12 @@ async fn new_version_replaces_the_old_one_when_it_is_built() {
         assert_eq!(totals, r#"[{"total":2000,"count":2000}]"#);
     }
     node.wait_for_status(|status| status.version.get() == 2 && status.next_version.is_none()).await;
-    let files = std::fs::read_dir(directory.path().join("v")).expect("a directory");
-    let names = files.map(|file| file.expect("a file").file_name().into_string().expect("text"));
-    assert!(names.into_iter().all(|name| name.starts_with("2-")), "the old version's files remain");
+    // The old version's files are deleted after the switch.
+    node.wait_for_status(|_| {
+        let mut files = std::fs::read_dir(directory.path().join("v")).expect("a directory");
+        files.all(|file| file.expect("a file").file_name().to_string_lossy().starts_with("2-"))
+    })
+    .await;
     node.delete();
     node.wait_for_deletion().await;
     assert!(!directory.path().join("v").exists());
