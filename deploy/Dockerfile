@@ -26,12 +26,12 @@ COPY --from=build --chmod=0755 /stead /usr/local/bin/stead
 RUN install --directory --owner=65532 --group=65532 --mode=0700 /data
 USER 65532:65532
 WORKDIR /data
-# The admin API has no access control, so by default it is reachable only inside the container,
+# By default, the admin API is reachable only inside the container,
 # for example with `docker exec … stead ls`.
 ENV STEAD_NODE_DATA=/data \
     STEAD_INGRESS_LISTEN=0.0.0.0:8080
 VOLUME /data
-EXPOSE 8080 8081 8082/tcp 8082/udp
+EXPOSE 8080 8081 8082/tcp 8082/udp 8083
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/local/bin/stead"]
 CMD ["node"]

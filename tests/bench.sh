@@ -6,7 +6,7 @@
 #     bash tests/bench.sh guest log hot-entity  some
 #
 # Names: guest, log, apply, ingress, one-client, many-clients, hot-entity, looping-guest, messages,
-# paused-receiver, timers, subscriptions, views, followers, replay, memory, recovery, cluster.
+# paused-receiver, timers, subscriptions, views, followers, replay, memory, recovery, cluster, tls.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

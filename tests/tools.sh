@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Installs the compilers for C and C++, and the independent clients of tests/callers into target/callers.
-# Needs Go 1.24, Node.js 18 with npm, and Python 3.11 with venv. Does nothing if the tools are up to date.
+# Installs Prometheus, an S3 server and cargo-deny from conda-forge into target/tools.
+# Needs Go 1.24, Node.js 18 with npm, Python 3.11 with venv, and micromamba. Does nothing if the tools are up to date.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-for program in go npm python3; do
+for program in go npm python3 micromamba; do
     command -v $program >/dev/null || { echo "$program is missing; README.md lists what the tests need" >&2; exit 1; }
 done
-packages=(make clang-19 lld-19 wasi-libc libclang-rt-19-dev-wasm32 libc++-19-dev-wasm32 libc++abi-19-dev-wasm32)
+packages=(make openssl clang-19 lld-19 wasi-libc libclang-rt-19-dev-wasm32 libc++-19-dev-wasm32 libc++abi-19-dev-wasm32)
 if [ -z "${WASM_CLANG:-}" ] && ! dpkg --status "${packages[@]}" >/dev/null 2>&1; then
     apt-get update -qq
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}"
@@ -16,4 +17,7 @@ if ! cmp --silent $list target/callers/requirements.txt; then
     python3 -m venv --clear target/callers
     target/callers/bin/pip install --quiet --disable-pip-version-check --no-compile --requirement $list
     cp $list target/callers
+fi
+if [ ! -x target/tools/bin/cargo-deny ]; then
+    micromamba create --yes --quiet --prefix "$PWD/target/tools" --channel conda-forge prometheus minio-server 'cargo-deny>=0.19'
 fi

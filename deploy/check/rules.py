@@ -52,7 +52,7 @@ def settings_exist(variant):
 
 
 def ports_are_those_listened_on(variant):
-    listens = {"ingress": "INGRESS", "admin": "ADMIN", "peers": "CLUSTER", "gossip": "CLUSTER"}
+    listens = {"ingress": "INGRESS", "admin": "ADMIN", "monitoring": "MONITORING", "peers": "CLUSTER", "gossip": "CLUSTER"}
     wanted = {}
     for name, section in listens.items():
         address = variant.environment[f"STEAD_{section}_LISTEN"]
@@ -76,7 +76,7 @@ def services_and_policies_name_ports_of_the_pod(variant):
                 of_pod = variant.ports.get(port["port"])
                 if of_pod is None or of_pod[1] != port["protocol"]:
                     yield f"the network policy: the pod has no port for {port}"
-                if port["port"] != "ingress" and not rule.get("from"):
+                if port["port"] not in ("ingress", "monitoring") and not rule.get("from"):
                     yield f"the network policy lets everyone reach {port['port']}"
 
 
@@ -97,19 +97,21 @@ def nodes_find_each_other(variant):
         yield "the nodes don't form a cluster"
     if int(environment["STEAD_CLUSTER_EXPECTED_NODES"]) != variant.workload["spec"]["replicas"]:
         yield "STEAD_CLUSTER_EXPECTED_NODES is not the number of replicas"
-    if environment["STEAD_CLUSTER_BOOTSTRAP"] != "create":
-        yield "no node would create the cluster"
+    if environment.get("STEAD_CLUSTER_BOOTSTRAP", "join") != "join":
+        yield "pods that lose their data would create a second cluster"
+    if "secretKeyRef" not in environment.get("STEAD_CLUSTER_SECRET", {}):
+        yield "STEAD_CLUSTER_SECRET doesn't come from a Secret"
 
 
 def probes_use_the_right_paths(variant):
     # A live node need not be ready: without a quorum it must not be restarted.
-    wanted = {"startupProbe": "/healthz", "livenessProbe": "/healthz", "readinessProbe": "/readyz"}
-    served = sources.admin_paths()
+    wanted = {"startupProbe": "/healthz", "livenessProbe": "/healthz", "readinessProbe": "/readyz?replicated"}
+    served = sources.monitoring_paths()
     for probe, path in wanted.items():
         request = variant.container[probe]["httpGet"]
-        if request["path"] != path or path not in served:
+        if request["path"] != path or path.partition("?")[0] not in served:
             yield f"{probe} asks for {request['path']}, not for {path}"
-        if request["port"] != "admin" or request["port"] not in variant.ports:
+        if request["port"] != "monitoring" or request["port"] not in variant.ports:
             yield f"{probe} asks port {request['port']}"
 
 
@@ -134,9 +136,9 @@ def rollouts_take_one_node_at_a_time(variant):
         if spec.get("strategy") != strategy:
             yield "a rollout deletes a pod before the new one is ready"
         delay = variant.container["readinessProbe"].get("initialDelaySeconds", 0)
-        if delay < 60 or spec.get("minReadySeconds", 0) < 120:
+        if delay <= variant.pod["terminationGracePeriodSeconds"]:
             yield "a rollout or evictions may be faster than the replacement of replicas"
-        if spec["progressDeadlineSeconds"] <= delay + spec["minReadySeconds"]:
+        if spec["progressDeadlineSeconds"] <= delay:
             yield "a rollout fails before its first pod can be available"
     else:
         if spec.get("podManagementPolicy") != "Parallel":

@@ -11,17 +11,17 @@ def settings() -> dict[str, str]:
     text = (ROOT / "host/stead/src/config/sections.rs").read_text()
     found = {}
     for section in re.finditer(r'\w+ in "(\w+)" \{(.*?)^\s{4}\}', text, re.DOTALL | re.MULTILINE):
-        for entry in re.finditer(r'^\s+(\w+): [\w:]+ = "([^"]*)"', section[2], re.MULTILINE):
+        for entry in re.finditer(r'^\s+(\w+): [\w:<>]+ = "([^"]*)"', section[2], re.MULTILINE):
             found[f"STEAD_{section[1]}_{entry[1]}".upper()] = entry[2]
     assert "STEAD_NODE_DATA" in found and len(found) > 40, "the settings could not be read"
     return found
 
 
-def admin_paths() -> set[str]:
-    """The paths that the admin API serves."""
-    text = (ROOT / "host/ingress/src/admin/mod.rs").read_text()
+def monitoring_paths() -> set[str]:
+    """The paths that the monitoring server serves."""
+    text = (ROOT / "host/ingress/src/monitoring/mod.rs").read_text()
     found = set(re.findall(r'\.route\(\s*"([^"]+)"', text))
-    assert found, "the admin API's paths could not be read"
+    assert found, "the paths could not be read"
     return found
 
 

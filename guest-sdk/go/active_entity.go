@@ -15,6 +15,8 @@ type host interface {
 	random(length int) []byte
 	entityType() string
 	sender() Sender
+	subject() string
+	claims() []byte
 	beginApply()
 }
 

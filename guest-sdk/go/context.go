@@ -1,6 +1,7 @@
 package stead
 
 import (
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"time"
@@ -41,6 +42,12 @@ type Context struct {
 
 // EntityType returns the name under which the type is deployed.
 func (c QueryContext) EntityType() string { return c.host.entityType() }
+
+// Subject returns the claim sub of the client's verified token. It is empty if the request has no such token.
+func (c QueryContext) Subject() string { return c.host.subject() }
+
+// Claims decodes the claims of that token like json.Unmarshal. Without a token, they are an empty object.
+func (c QueryContext) Claims(into any) error { return json.Unmarshal(c.host.claims(), into) }
 
 // Now returns the time, which doesn't change during a command or query.
 func (c QueryContext) Now() time.Time { return c.host.now() }

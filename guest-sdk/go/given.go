@@ -16,6 +16,7 @@ import (
 type TestEntity struct {
 	Now     time.Time
 	Sender  Sender
+	Claims  map[string]any
 	t       testing.TB
 	source  *rand.ChaCha8
 	entity  *activeEntity
@@ -36,7 +37,7 @@ type Effect struct{ Kind, JSON string }
 
 // Given returns an entity with some events, for tests without a node and without WebAssembly.
 func (of Type[State]) Given(t testing.TB, events ...any) *TestEntity {
-	e := &TestEntity{Now: time.UnixMilli(1_700_000_000_000).UTC(), Sender: Sender{Kind: "client"}, t: t, source: rand.NewChaCha8([32]byte{})}
+	e := &TestEntity{Now: time.UnixMilli(1_700_000_000_000).UTC(), Sender: Sender{Kind: "client"}, Claims: map[string]any{}, t: t, source: rand.NewChaCha8([32]byte{})}
 	for _, event := range events {
 		e.journal = append(e.journal, of.definition.encodeEvent(event))
 	}
@@ -94,6 +95,7 @@ func (e *TestEntity) checkDeterminism(d *definition) {
 
 func (e *TestEntity) now() time.Time     { return e.Now }
 func (e *TestEntity) sender() Sender     { return e.Sender }
+func (e *TestEntity) claims() []byte     { return codec.Encode(e.Claims) }
 func (e *TestEntity) entityType() string { return "test" }
 func (e *TestEntity) beginApply()        {}
 
@@ -101,4 +103,9 @@ func (e *TestEntity) random(length int) []byte {
 	random := make([]byte, length)
 	e.source.Read(random)
 	return random
+}
+
+func (e *TestEntity) subject() string {
+	subject, _ := e.Claims["sub"].(string)
+	return subject
 }

@@ -19,6 +19,12 @@ func hostEntityType(result unsafe.Pointer)
 //go:wasmimport stead:entity/host@0.1.0 command-sender
 func hostSender(result unsafe.Pointer)
 
+//go:wasmimport stead:entity/host@0.1.0 caller-subject
+func hostSubject(result unsafe.Pointer)
+
+//go:wasmimport stead:entity/host@0.1.0 caller-claims
+func hostClaims(result unsafe.Pointer)
+
 //go:wasmimport stead:entity/host@0.1.0 begin-apply
 func hostBeginApply()
 
@@ -56,6 +62,14 @@ func (componentHost) entityType() string {
 func (componentHost) sender() Sender {
 	name := importBytes(func() { hostSender(unsafe.Pointer(&imported)) })
 	return Sender{[]string{"client", "entity", "timer", "response"}[uint8(imported.tag)], string(name)}
+}
+
+func (componentHost) subject() string {
+	return string(importBytes(func() { hostSubject(unsafe.Pointer(&imported.list)) }))
+}
+
+func (componentHost) claims() []byte {
+	return importBytes(func() { hostClaims(unsafe.Pointer(&imported.list)) })
 }
 
 func importBytes(call func()) []byte {

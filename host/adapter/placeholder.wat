@@ -5,6 +5,8 @@
 (import "stead:entity/host@0.1.0" "random" (func (param i32 i32)))
 (import "stead:entity/host@0.1.0" "entity-type" (func (param i32)))
 (import "stead:entity/host@0.1.0" "command-sender" (func (param i32)))
+(import "stead:entity/host@0.1.0" "caller-subject" (func (param i32)))
+(import "stead:entity/host@0.1.0" "caller-claims" (func (param i32)))
 (import "stead:entity/host@0.1.0" "log" (func (param i32 i32 i32)))
 (import "stead:entity/host@0.1.0" "begin-apply" (func))
 (import "stead:entity/host@0.1.0" "abort" (func (param i32 i32)))

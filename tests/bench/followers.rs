@@ -161,7 +161,7 @@ async fn follow(ingress: SocketAddr, target: &str) -> TcpStream {
     socket.set_recv_buffer_size(4_096).expect("a buffer");
     let mut stream = socket.connect(ingress).await.expect("the node accepts");
 
-    let head = "host: a\r\naccept: text/event-stream";
+    let head = "host: localhost\r\naccept: text/event-stream";
     let request = format!("GET {target} HTTP/1.1\r\n{head}\r\n\r\n");
     stream.write_all(request.as_bytes()).await.expect("sent");
     stream

@@ -20,6 +20,7 @@ mod stead_bench;
 mod subscriptions;
 mod throughput;
 mod timers;
+mod tls;
 mod views;
 
 use std::{path::Path, process::ExitCode};
@@ -40,7 +41,7 @@ pub struct Extent {
 const FULL: Extent = Extent { slices: 9, slice_s: 3, many: 1_000_000 };
 const QUICK: Extent = Extent { slices: 3, slice_s: 1, many: 50_000 };
 
-const NAMES: [&str; 14] = [
+const NAMES: [&str; 15] = [
     "one-client",
     "many-clients",
     "hot-entity",
@@ -55,6 +56,7 @@ const NAMES: [&str; 14] = [
     "memory",
     "recovery",
     "cluster",
+    "tls",
 ];
 
 #[tokio::main]
@@ -94,6 +96,7 @@ async fn measure(name: &str, directory: &Path, extent: Extent) -> Vec<Figure> {
         "replay" => replay::measure(directory, extent).await,
         "memory" => memory::measure(directory, extent).await,
         "recovery" => recovery::measure(directory, extent).await,
+        "tls" => tls::measure(directory, extent).await,
         _ => cluster::measure(directory, extent).await,
     }
 }

@@ -36,6 +36,9 @@ pub async fn stead(node: &Node, arguments: &[&str]) -> Output {
         .args(arguments)
         .env("STEAD_ADMIN", format!("http://{}", node.admin))
         .env("STEAD_INGRESS", format!("http://{}", node.ingress));
+    if !node.admin.ip().is_loopback() {
+        command.env("STEAD_ADMIN_TOKEN", crate::secret::operator_token());
+    }
     run(command).await
 }
 

@@ -94,6 +94,11 @@ impl Client {
         body: impl Into<Bytes>,
     ) -> Result<Response, String> {
         let mut request = Request::builder().method(method).uri(format!("http://{server}{path}"));
+        // The admin API of a node in a network namespace.
+        if !server.ip().is_loopback() && server.port() == 8081 {
+            request = request
+                .header("authorization", format!("Bearer {}", crate::secret::operator_token()));
+        }
         for (name, value) in headers {
             request = request.header(*name, *value);
         }

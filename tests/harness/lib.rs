@@ -19,4 +19,5 @@ pub mod node_api;
 pub mod observations;
 pub mod recorder;
 pub mod sample;
+pub mod secret;
 pub mod small_disk;

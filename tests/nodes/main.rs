@@ -4,4 +4,5 @@
 mod chaos;
 mod cluster;
 mod network;
+mod operations;
 mod single_node;

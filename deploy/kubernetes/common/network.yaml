@@ -1,7 +1,5 @@
-# Everyone may reach the ingress. Only nodes may reach the ports between nodes, because that
-# traffic is not authenticated. No pod may reach the admin API, which has no access control; the
-# kubelet still can, for probes and `kubectl port-forward`. The policy has an effect only if the
-# cluster's network enforces policies.
+# Everyone may reach the ingress and the metrics. Only nodes may reach the ports between nodes. No pod
+# may reach the admin API; `kubectl port-forward` still can. This is a second defence besides the secret.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -17,6 +15,8 @@ spec:
   ingress:
     - ports:
         - port: ingress
+          protocol: TCP
+        - port: monitoring
           protocol: TCP
     - from:
         - podSelector:

@@ -10,17 +10,16 @@ data:
   # The pods' terminationGracePeriodSeconds must be more than twice as long.
   STEAD_NODE_STOP_TIMEOUT: 15s
   STEAD_INGRESS_LISTEN: 0.0.0.0:8080
-  # For the probes of the kubelet. network.yaml blocks other pods.
+  # Other pods need a token, and a rule in network.yaml.
   STEAD_ADMIN_LISTEN: 0.0.0.0:8081
+  # For the probes of the kubelet, and for Prometheus.
+  STEAD_MONITORING_LISTEN: 0.0.0.0:8083
   STEAD_CLUSTER_ENABLED: "true"
   STEAD_CLUSTER_LISTEN: 0.0.0.0:8082
   # The headless Service, whose name resolves to all pods.
   STEAD_CLUSTER_SEEDS: stead-peers:8082
   # The number of nodes that create the cluster: the replicas at that time.
   STEAD_CLUSTER_EXPECTED_NODES: "3"
-  # Set this to join once the cluster exists: see "Prevent a second cluster" in
-  # docs/deploying.md.
-  STEAD_CLUSTER_BOOTSTRAP: create
   # The sum of these fits the pods' memory limit, with 640 MiB for the node itself and for uploaded
   # components.
   STEAD_MEMORY_GUESTS_MAX: 1GiB

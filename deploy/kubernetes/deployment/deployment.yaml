@@ -12,15 +12,13 @@ spec:
   replicas: 3
   # A rollout deletes the data of every pod, one after the other. Each deletion must wait until
   # the replicas of the previous pod have been replaced. The new pod starts first, so that three
-  # nodes can always have replicas. It is ready after a minute, and available two minutes later.
-  # Nothing checks that this is enough: docs/deploying.md shows how to calculate it.
+  # nodes can always have replicas. It is ready only when no replica is missing.
   strategy:
     type: RollingUpdate
     rollingUpdate:
       maxSurge: 1
       maxUnavailable: 0
-  minReadySeconds: 120
-  progressDeadlineSeconds: 900
+  progressDeadlineSeconds: 3600
   selector:
     matchLabels:
       app.kubernetes.io/name: stead
@@ -66,6 +64,11 @@ spec:
             - configMapRef:
                 name: stead
           env:
+            - name: STEAD_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef:
+                  name: stead
+                  key: cluster-secret
             - name: STEAD_CLUSTER_ADVERTISE
               valueFrom:
                 fieldRef:
@@ -88,6 +91,8 @@ spec:
               containerPort: 8080
             - name: admin
               containerPort: 8081
+            - name: monitoring
+              containerPort: 8083
             - name: peers
               containerPort: 8082
             - name: gossip
@@ -97,7 +102,7 @@ spec:
           startupProbe:
             httpGet:
               path: /healthz
-              port: admin
+              port: monitoring
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 30
@@ -106,19 +111,18 @@ spec:
           livenessProbe:
             httpGet:
               path: /healthz
-              port: admin
+              port: monitoring
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # The node accepts requests: its stores are open, and it is in a cluster. It may not have
-          # all its replicas yet.
+          # The node accepts requests: its stores are open, and it is in a cluster. A new node also
+          # waits until no replica is missing.
           readinessProbe:
             httpGet:
-              path: /readyz
-              port: admin
-            # Delays evictions, which wait only for readiness. Meanwhile the replicas of the
-            # previous pod are replaced.
-            initialDelaySeconds: 60
+              path: /readyz?replicated
+              port: monitoring
+            # By then the previous pod has ended, so its replicas count as missing.
+            initialDelaySeconds: 65
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3

@@ -65,6 +65,11 @@ spec:
             - configMapRef:
                 name: stead
           env:
+            - name: STEAD_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef:
+                  name: stead
+                  key: cluster-secret
             - name: STEAD_CLUSTER_ADVERTISE
               valueFrom:
                 fieldRef:
@@ -91,6 +96,8 @@ spec:
               containerPort: 8080
             - name: admin
               containerPort: 8081
+            - name: monitoring
+              containerPort: 8083
             - name: peers
               containerPort: 8082
             - name: gossip
@@ -100,7 +107,7 @@ spec:
           startupProbe:
             httpGet:
               path: /healthz
-              port: admin
+              port: monitoring
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 30
@@ -109,16 +116,16 @@ spec:
           livenessProbe:
             httpGet:
               path: /healthz
-              port: admin
+              port: monitoring
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # The node accepts requests: its stores are open, and it is in a cluster. It may not have
-          # all its replicas yet.
+          # The node accepts requests: its stores are open, and it is in a cluster. A new node also
+          # waits until no replica is missing.
           readinessProbe:
             httpGet:
-              path: /readyz
-              port: admin
+              path: /readyz?replicated
+              port: monitoring
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3

@@ -99,6 +99,9 @@ typedef struct { const char *kind, *name; } stead_sender;
 stead_sender stead_command_sender(void);
 const char *stead_id(const stead_context *);
 const char *stead_entity_type(void);
+// The claim `sub` of the client's verified token, and all its claims. Without such a token, they are "" and {}.
+const char *stead_subject(void);
+stead_json stead_claims(void);
 // Milliseconds since 1970. The time doesn't change during a command or query.
 uint64_t stead_now_ms(void);
 // Up to 65,536 cryptographically secure bytes. rand() has the same seed in every instance.

@@ -106,6 +106,8 @@ class QueryContext {
     explicit QueryContext(stead_context *ctx) : ctx(ctx) {}
     std::string id() const { return stead_id(ctx); }
     std::string entity_type() const { return stead_entity_type(); }
+    std::string subject() const { return stead_subject(); }
+    Json claims() const { return {stead_claims()}; }
     uint64_t now_ms() const { return stead_now_ms(); }
 
   protected:

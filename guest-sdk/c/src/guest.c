@@ -30,6 +30,8 @@ IMPORT("now") uint64_t host_now(void);
 IMPORT("random") void host_random(size_t size, stead_bytes *result);
 IMPORT("entity-type") void host_entity_type(stead_bytes *result);
 IMPORT("command-sender") void host_sender(abi_variant *result);
+IMPORT("caller-subject") void host_subject(stead_bytes *result);
+IMPORT("caller-claims") void host_claims(stead_bytes *result);
 IMPORT("log") void host_log(stead_level, const char *message, size_t size);
 IMPORT("begin-apply") void host_begin_apply(void);
 IMPORT("abort") void host_abort(const char *message, size_t size);
@@ -77,6 +79,18 @@ const char *stead_entity_type(void) {
     stead_bytes name;
     host_entity_type(&name);
     return stead_arena_text(name);
+}
+
+const char *stead_subject(void) {
+    stead_bytes subject;
+    host_subject(&subject);
+    return stead_arena_text(subject);
+}
+
+stead_json stead_claims(void) {
+    stead_bytes claims;
+    host_claims(&claims);
+    return stead_arena_text(claims);
 }
 
 stead_sender stead_command_sender(void) {

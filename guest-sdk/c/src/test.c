@@ -13,12 +13,16 @@ STEAD_LIST(given_events, given_event);
 
 uint64_t stead_test_now_ms = 1700000000000;
 stead_sender stead_test_sender = {"client", ""};
+const char *stead_test_subject = "";
+stead_json stead_test_claims = "{}";
 
 static stead_entity *entity;
 static stead_buffer journal;
 
 uint64_t stead_now_ms(void) { return stead_test_now_ms; }
 stead_sender stead_command_sender(void) { return stead_test_sender; }
+const char *stead_subject(void) { return stead_test_subject; }
+stead_json stead_claims(void) { return stead_test_claims; }
 const char *stead_entity_type(void) { return "test"; }
 void stead_begin_apply(void) {}
 void stead_log(stead_level, const char *message) { fprintf(stderr, "%s\n", message); }

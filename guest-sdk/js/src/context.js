@@ -22,6 +22,14 @@ export class QueryContext {
     return this.host.entityType();
   }
 
+  get subject() {
+    return this.host.callerSubject() || undefined;
+  }
+
+  get claims() {
+    return JSON.parse(this.host.callerClaims());
+  }
+
   get nowMs() {
     return Number(this.host.now());
   }

@@ -38,6 +38,10 @@ export interface EntityType<State, Events> {
 export interface QueryContext {
   readonly id: string;
   readonly entityType: string;
+  /** The claim `sub` of the client's verified token, if the request has such a token. */
+  readonly subject: string | undefined;
+  /** All claims of that token. Without a token, the object is empty. */
+  readonly claims: Record<string, unknown>;
   /** Milliseconds since 1970. The time doesn't change during a command or query. */
   readonly nowMs: number;
 }

@@ -9,6 +9,7 @@ type Event<Events> = { [Name in keyof Events]: [name: Name, body?: Events[Name]]
 export function given<State, Events>(type: EntityType<State, Events>, ...events: NoInfer<Event<Events>>[]): {
   nowMs: number;
   sender: Sender;
+  claims: Record<string, unknown>;
   readonly state: State;
   when(command: string, argument?: unknown): {
     events: Event<Events>[];

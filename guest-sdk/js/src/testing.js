@@ -14,6 +14,7 @@ const request = (name, argument = {}) => ({ name, body: argument instanceof Uint
 class Given {
   nowMs = 1_700_000_000_000;
   sender = { kind: 'client', name: '' };
+  claims = {};
   #type;
   #journal;
   #entity;
@@ -21,6 +22,8 @@ class Given {
   #host = {
     now: () => this.nowMs,
     commandSender: () => ({ tag: this.sender.kind, val: this.sender.name }),
+    callerSubject: () => this.claims.sub,
+    callerClaims: () => JSON.stringify(this.claims),
     entityType: () => 'test',
     random: (outputLength) => createHash('shake128', { outputLength }).update(`${this.#seed++}`).digest(),
     beginApply() {},

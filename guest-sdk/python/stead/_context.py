@@ -1,5 +1,6 @@
 """What commands and queries get besides the state."""
 
+import json
 import uuid
 from dataclasses import dataclass
 from typing import Any, Callable, Generic, Literal, NamedTuple, TypeVar
@@ -33,6 +34,16 @@ class QueryContext:
     @property
     def entity_type(self) -> str:
         return self._host.entity_type()
+
+    @property
+    def subject(self) -> str | None:
+        """The claim `sub` of the client's verified token, if the request has such a token."""
+        return self._host.subject() or None
+
+    @property
+    def claims(self) -> dict[str, Any]:
+        """All claims of that token. Empty without a token."""
+        return json.loads(self._host.claims())
 
     @property
     def now_ms(self) -> int:

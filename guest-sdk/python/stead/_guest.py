@@ -21,6 +21,7 @@ FRAMES_MAX = 12
 
 class Host:
     now_ms, random, entity_type, begin_apply = host.now, host.random, host.entity_type, host.begin_apply
+    subject, claims = host.caller_subject, host.caller_claims
 
     @staticmethod
     def sender():

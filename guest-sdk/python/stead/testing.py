@@ -24,15 +24,17 @@ class Outcome:
 class Given:
     """An entity with some events. After each request, a replay and a restored snapshot must lead to the same state.
 
-    A rejection is raised. A test can set `now_ms` and `sender`.
+    A rejection is raised. A test can set `now_ms`, `sender` and `claims`.
     """
 
     def __init__(self, entity_type, *events, id: str = "1"):
-        self.now_ms, self.sender = 1_700_000_000_000, Sender("client")
+        self.now_ms, self.sender, self.claims = 1_700_000_000_000, Sender("client"), {}
         self._definition, self._id = entity_type._stead_definition, id
         self._host = SimpleNamespace(
             now_ms=lambda: self.now_ms,
             sender=lambda: self.sender,
+            subject=lambda: self.claims.get("sub"),
+            claims=lambda: json.dumps(self.claims),
             entity_type=lambda: "test",
             random=random.Random(1).randbytes,
             begin_apply=lambda: None,

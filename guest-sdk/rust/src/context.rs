@@ -119,6 +119,18 @@ impl<E: Entity> Context<E> {
         host::sender()
     }
 
+    /// Returns the claim `sub` of the client's verified token. `None` if the request has no such token.
+    #[must_use]
+    pub fn subject(&self) -> Option<String> {
+        self.common.subject()
+    }
+
+    /// Returns the claims of that token, if they fit the type. Without a token, they are an empty object.
+    #[must_use]
+    pub fn claims<T: serde::de::DeserializeOwned>(&self) -> Option<T> {
+        self.common.claims()
+    }
+
     /// Returns the time in milliseconds since 1970-01-01T00:00:00Z. It doesn't change during a
     /// command.
     #[must_use]
@@ -181,6 +193,18 @@ impl QueryContext {
     #[must_use]
     pub fn entity_type(&self) -> String {
         host::entity_type()
+    }
+
+    /// Returns the claim `sub` of the client's verified token. `None` if the request has no such token.
+    #[must_use]
+    pub fn subject(&self) -> Option<String> {
+        host::subject()
+    }
+
+    /// Returns the claims of that token, if they fit the type. Without a token, they are an empty object.
+    #[must_use]
+    pub fn claims<T: serde::de::DeserializeOwned>(&self) -> Option<T> {
+        serde_json::from_str(&host::claims()).ok()
     }
 
     /// Returns the time in milliseconds since 1970-01-01T00:00:00Z. It doesn't change during a

@@ -154,6 +154,13 @@ impl<E: Entity> Scenario<E> {
         self
     }
 
+    /// Sets the claims of the caller's token for the following requests.
+    #[must_use]
+    pub fn with_claims(mut self, claims: serde_json::Value) -> Self {
+        self.environment.claims = claims;
+        self
+    }
+
     /// Sends a command with a JSON argument. `()` sends no body.
     #[track_caller]
     #[must_use]

@@ -109,3 +109,13 @@ impl ClusterChangeError {
         Self::Refused("this node is not in a cluster, or has not joined it yet".into())
     }
 }
+
+/// The response to the request to create a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct CreatedCluster {
+    /// The cluster's id.
+    pub cluster: String,
+    /// Whether the node was in the cluster before the request.
+    pub existed: bool,
+}

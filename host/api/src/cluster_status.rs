@@ -11,6 +11,9 @@ use stead_model::TimestampMs;
 pub struct ClusterStatus {
     /// The cluster's id, 32 hexadecimal digits. Absent if the node is in no cluster.
     pub cluster: Option<String>,
+    /// The cluster's format level.
+    #[serde(default)]
+    pub format_level: u16,
     /// The nodes.
     pub nodes: Vec<ClusterNode>,
     /// The partitions. The last is the metadata partition.

@@ -32,7 +32,7 @@ use stead_model::{
 
 pub use calls::{CallError, CommandReply, DeferredCommand, PossibleRecord};
 pub use cluster_changes::{
-    ClusterChangeError, DrainResponse, QuorumRecoveryReport, QuorumRecoveryRequest,
+    ClusterChangeError, CreatedCluster, DrainResponse, QuorumRecoveryReport, QuorumRecoveryRequest,
     RecoveredPartition, ReplicaLog, SkippedPartition,
 };
 pub use cluster_status::{
@@ -242,6 +242,12 @@ pub trait Service: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Returns the types whose events a view has, or will have in its next version.
+    fn view_sources(&self, name: &ViewName) -> Result<Vec<EntityType>, ViewError> {
+        let _ = name;
+        Ok(Vec::new())
+    }
+
     /// Queries this node's copy of a view. Returns the rows as a JSON array of objects. They include all events
     /// that the entities in `after` have now.
     fn query_view(
@@ -271,6 +277,16 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the status of this node's cluster. It is empty if the node is in none.
     fn cluster_status(&self) -> BoxFuture<'_, ClusterStatus> {
         Box::pin(async move { ClusterStatus::default() })
+    }
+
+    /// Creates a cluster of this node and the other new nodes, unless this node is in a cluster or finds one.
+    fn create_cluster(&self) -> BoxFuture<'_, Result<CreatedCluster, ClusterChangeError>> {
+        Box::pin(async { Err(ClusterChangeError::not_clustered()) })
+    }
+
+    /// Whether this node started without data, and the cluster has not had all its replicas since.
+    fn awaits_replicas(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { false })
     }
 
     /// Starts to drain a node: its leaderships and then its replicas move to other

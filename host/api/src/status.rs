@@ -36,8 +36,8 @@ pub struct EntityStatus {
 }
 
 /// The status of a node. Counters start at zero when the node starts.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub struct NodeStatus {
     /// The node's id, 32 hexadecimal digits.
     pub node: String,
@@ -67,8 +67,20 @@ pub struct NodeStatus {
     pub guest_memory_bytes: u64,
     /// Size of the journal on disk, in bytes.
     pub journal_bytes: u64,
+    /// Committed log entries that the stores lack.
+    pub unapplied_entries: u64,
+    /// Resident memory of the process, in bytes.
+    pub resident_bytes: u64,
+    /// Size of the data directory's file system, in bytes.
+    pub disk_bytes: u64,
+    /// Free space on that file system, in bytes.
+    pub disk_free_bytes: u64,
     /// Commands handled.
     pub commands: u64,
+    /// Commands that messages, responses and subscriptions sent.
+    pub messages: u64,
+    /// Commands that timers sent.
+    pub timer_commands: u64,
     /// Queries handled.
     pub queries: u64,
     /// Events recorded.

@@ -9,8 +9,8 @@
 //! responded for the whole grace period. Two empty nodes are a majority of three, and the third
 //! node may be the one with the data.
 //!
-//! The protocol can't know that an unreachable node has data, or that a disk was lost. For these
-//! cases operators switch [`Settings::may_create`] off.
+//! The protocol can't know that an unreachable node has data, or that a disk was lost. So outside of
+//! tests, a node proposes only on an operator's request.
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
@@ -42,7 +42,7 @@ pub struct Settings {
     pub node: NodeId,
     /// How many nodes should be present when the cluster is created.
     pub expected_nodes: u32,
-    /// Whether this node takes part in creating a cluster. Otherwise it only joins one.
+    /// Whether this node proposes a cluster without an operator's request.
     pub may_create: bool,
     /// Whether seeds are configured.
     pub has_seeds: bool,
@@ -113,6 +113,7 @@ pub enum WaitingFor {
 pub struct Bootstrap {
     settings: Settings,
     acceptor: AcceptorState,
+    is_creation_requested: bool,
     /// The nodes without a cluster in the last discovery, including this node.
     nodes: BTreeSet<NodeId>,
     /// How many consecutive discoveries found the same nodes.
@@ -142,6 +143,7 @@ impl Bootstrap {
         Self {
             settings,
             acceptor,
+            is_creation_requested: false,
             nodes: BTreeSet::from([settings.node]),
             stable_discoveries: 0,
             majority_since: None,
@@ -155,6 +157,11 @@ impl Bootstrap {
             now: Duration::ZERO,
             actions: Vec::new(),
         }
+    }
+
+    /// Sets whether an operator asks this node to create a cluster. It takes effect with the next discovery.
+    pub fn set_creation_requested(&mut self, is_requested: bool) {
+        self.is_creation_requested = is_requested;
     }
 
     /// Handles an event. `now` is the time since any fixed moment.
@@ -178,7 +185,7 @@ impl Bootstrap {
         let chosen = self.chosen.or(accepted.filter(|value| !self.nodes.contains(&value.creator)));
         let responding = self.nodes.len();
         match (chosen, self.differing, self.majority_since) {
-            _ if !self.settings.may_create => WaitingFor::ClusterToJoin,
+            _ if !self.may_propose() => WaitingFor::ClusterToJoin,
             (Some(value), ..) if value.creator != self.settings.node => {
                 WaitingFor::Creator(value.creator)
             }
@@ -191,6 +198,10 @@ impl Bootstrap {
             }
             _ => WaitingFor::Agreement,
         }
+    }
+
+    fn may_propose(&self) -> bool {
+        self.settings.may_create || self.is_creation_requested
     }
 
     fn are_all_responding(&self) -> bool {
@@ -230,7 +241,7 @@ impl Bootstrap {
             self.are_all_responding() || self.now.saturating_sub(since) >= self.settings.grace
         });
         let is_stable = self.stable_discoveries >= STABLE_DISCOVERIES_MIN || self.is_single_node();
-        let is_ready = is_complete && is_stable && self.settings.may_create;
+        let is_ready = is_complete && is_stable && self.may_propose();
         self.ready_since = is_ready.then(|| self.ready_since.unwrap_or(self.now));
         self.advance();
     }
@@ -252,7 +263,8 @@ impl Bootstrap {
         let Some(since) = self.ready_since else { return };
         let position = self.nodes.iter().position(|node| *node == self.settings.node).unwrap_or(0);
         let delay = TURN_DELAY.saturating_mul(u32::try_from(position).unwrap_or(u32::MAX));
-        if self.now >= self.retry_at && self.now.saturating_sub(since) >= delay {
+        let is_own_turn = self.is_creation_requested || self.now.saturating_sub(since) >= delay;
+        if self.now >= self.retry_at && is_own_turn {
             self.start_proposal();
         }
     }
@@ -282,8 +294,8 @@ impl Bootstrap {
 
     fn received(&mut self, envelope: Envelope) {
         let Envelope { from, to, message } = envelope;
-        // A node that may not create a cluster is no acceptor either.
-        if to != self.settings.node || from == to || !self.settings.may_create {
+
+        if to != self.settings.node || from == to {
             return;
         }
         match message {

@@ -12,10 +12,10 @@ use stead_consensus::ClusterMode;
 use stead_egress::EgressOptions;
 use stead_gossip::{Config as GossipConfig, Gossip, GossipOptions, Identity, Zone};
 use stead_journal::JournalError;
-use stead_model::{NodeId, SequenceNumber};
+use stead_model::{FormatLevel, NodeId, SequenceNumber};
 use stead_node::{Node, NodeOptions, NodeThreads, OpenError, SandboxGuests, TypeCatalog};
 use stead_placement::Settings;
-use stead_transport::{ChannelLimits, PerChannel, Transport, TransportConfig};
+use stead_transport::{ChannelLimits, MutualTls, PerChannel, Transport, TransportConfig};
 use stead_views::Views;
 use tokio::{
     runtime::{Handle, Runtime},
@@ -29,6 +29,7 @@ use crate::{
         bootstrap::ClusterDiscovery,
         cluster_file::ClusterFile,
         error::JoinError,
+        initial_replication::InitialReplication,
         liveness::LivenessTable,
         monitor::{Monitor, known_nodes},
         node_blocklist::NodeBlocklist,
@@ -67,6 +68,7 @@ pub(crate) struct Inner {
 pub(crate) struct Member {
     pub state: Arc<MembershipState>,
     pub faults: NetworkFaults,
+    pub initial_replication: InitialReplication,
     gossip: Gossip,
     transport: NodeTransport,
     liveness: LivenessTable,
@@ -128,6 +130,7 @@ impl Cluster {
                 removed,
                 liveness,
                 placement: Settings::default(),
+                level_max: FormatLevel::LATEST,
                 egress,
                 problems: Arc::new(move || problems.problems()),
             },
@@ -181,6 +184,7 @@ impl Cluster {
                 removed: removed.clone(),
                 liveness: liveness.clone(),
                 placement: cluster.placement.clone(),
+                level_max: cluster.level_max,
                 egress,
                 problems: Arc::new(move || {
                     problems.problems().into_iter().chain(membership.problems()).collect()
@@ -200,7 +204,9 @@ impl Cluster {
             removed: removed.clone(),
             blocked,
         };
-        let member = Member { state, faults, gossip, transport, liveness };
+        let initial_replication = InitialReplication::open(&directory, file.is_none())
+            .map_err(system("writing to the data directory"))?;
+        let member = Member { state, faults, initial_replication, gossip, transport, liveness };
         let opened = Self::new(node, core, Some(member), &directory);
         let joining = Joining {
             cluster: opened.clone(),
@@ -299,6 +305,7 @@ struct CoreParts<'a> {
     removed: NodeBlocklist,
     liveness: LivenessTable,
     placement: Settings,
+    level_max: FormatLevel,
     egress: EgressOptions,
     problems: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
 }
@@ -318,6 +325,7 @@ fn core(node: &Node, parts: CoreParts<'_>) -> Core<SandboxGuests> {
         counters: Arc::new(move || counting_node.counters()),
         placement: parts.placement,
         egress: parts.egress,
+        level_max: parts.level_max,
         planted_bug: None,
     })
 }
@@ -343,6 +351,7 @@ fn start_gossip(
         cluster: file.map(|file| file.cluster),
         socket,
         seed: rand::random(),
+        secret: options.secret.clone(),
     })
     .map_err(|error| error.to_string())
 }
@@ -378,6 +387,7 @@ impl Joining {
         };
         let id = file.cluster;
         tracing::info!(cluster = %id, is_new = file.is_creating, "this node is in a cluster");
+        core.level.refresh().await?;
         // Removed nodes must be known before the first message of one.
         core.decisions.refresh().await;
         for task in cluster.tasks() {
@@ -386,11 +396,14 @@ impl Joining {
         // This node may lead partitions as soon as the others hear from it, and a leader needs
         // the types. If they can't be read, `TypeSync` has logged it.
         let _ = core.type_sync.wait_for_replica().await;
-        let config = TransportConfig {
+        let mut config = TransportConfig {
             limits,
-            protocol: options.protocol_versions(),
+
             ..TransportConfig::new(node.consensus().node_id(), epoch, id)
         };
+        if let Some(secret) = &options.secret {
+            config.security = Arc::new(MutualTls::new(secret));
+        }
         let (transport, events) = Transport::start(
             config,
             options.listener,
@@ -405,6 +418,7 @@ impl Joining {
             gossip: member.gossip.clone(),
             liveness: member.liveness.clone(),
             rpc: core.rpc().clone(),
+            level: Arc::clone(&core.level),
         };
         if was_member {
             admission.check_seeds(&transport, &options.seeds).await?;
@@ -432,7 +446,10 @@ impl Joining {
         cluster.spawn(
             &runtime,
             Box::pin(async move {
-                let error = admission.watch().await;
+                let error = tokio::select! {
+                    error = admission.watch() => error,
+                    error = admission.level.run() => error.into(),
+                };
                 if let Some(inner) = watched.upgrade()
                     && let Some(member) = &inner.member
                 {
@@ -448,7 +465,7 @@ impl Member {
     /// Ends this node's membership. The node keeps running, and reports the error.
     async fn fail(&self, node: &Node, error: &JoinError) {
         self.state.set_failed(error);
-        if matches!(error, JoinError::Removed) {
+        if matches!(error, JoinError::Removed | JoinError::Level(_)) {
             node.consensus().stop_campaigning();
             self.transport.close_raft();
             if let Err(error) = self.gossip.leave().await {
@@ -468,6 +485,7 @@ async fn find_cluster(
     let discovery = ClusterDiscovery {
         gossip: member.gossip.clone(),
         resolver: SeedResolver::system(),
+        state: Arc::clone(&member.state),
         seeds: options.seeds.clone(),
         settings: BootstrapSettings {
             node: node.consensus().node_id(),

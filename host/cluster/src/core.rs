@@ -12,7 +12,8 @@ use stead_api::{
 use stead_consensus::Consensus;
 use stead_egress::{Egress, EgressOptions};
 use stead_model::{
-    Address, Command, EffectId, EntityType, NodeId, PartitionCount, Query, SequenceNumber, TraceId,
+    Address, Command, EffectId, EntityType, FormatLevel, NodeId, PartitionCount, Query,
+    SequenceNumber, TraceId,
 };
 use stead_node::{ActorGuests, Clock, Partitions, TypeCatalog, TypeChange};
 use stead_placement::Settings;
@@ -26,6 +27,7 @@ use crate::{
     membership::{liveness::LivenessTable, node_blocklist::NodeBlocklist},
     metadata::{
         fold::MetadataFold,
+        format_level::ClusterLevel,
         leader::MetadataLeader,
         log::MetadataLog,
         node_decisions::{NodeDecisionLog, NodeDecisions},
@@ -85,6 +87,8 @@ pub struct CoreOptions<G: ActorGuests> {
     pub placement: Settings,
     /// What entities can reach outside the cluster.
     pub egress: EgressOptions,
+    /// The highest format level that this node supports.
+    pub level_max: FormatLevel,
     /// A deliberate bug, for the simulation.
     pub planted_bug: Option<PlantedBug>,
 }
@@ -113,6 +117,7 @@ pub struct Core<G: ActorGuests> {
     pub recovery: Arc<QuorumRecovery>,
     /// Reports the cluster's status.
     pub status: StatusReporter,
+    pub(crate) level: Arc<ClusterLevel>,
     pub(crate) consumer_groups: ConsumerGroupClient,
     count: PartitionCount,
     egress: Egress,
@@ -137,6 +142,7 @@ impl<G: ActorGuests> Core<G> {
             counters,
             placement: settings,
             egress,
+            level_max,
             planted_bug,
         } = options;
         let own_id = consensus.node_id();
@@ -200,6 +206,16 @@ impl<G: ActorGuests> Core<G> {
             metadata: metadata.clone(),
             rpc: rpc.clone(),
         });
+        let level = Arc::new(ClusterLevel {
+            supported: level_max,
+            current: MetadataFold::new(log.clone(), consensus.clone(), count, |_: &_| {}),
+            log: log.clone(),
+            consensus: consensus.clone(),
+            count,
+            liveness: liveness.clone(),
+            reports: reports.clone(),
+            rpc: rpc.clone(),
+        });
         let type_changes = TypeChanges {
             consensus: consensus.clone(),
             count,
@@ -231,6 +247,7 @@ impl<G: ActorGuests> Core<G> {
             executor: Arc::clone(&executor),
             controller: Arc::clone(&controller),
             drain,
+            level: Arc::clone(&level),
             recovery: Arc::clone(&recovery),
         });
         let handler: Arc<dyn RequestHandler> = Arc::clone(&server) as _;
@@ -242,6 +259,7 @@ impl<G: ActorGuests> Core<G> {
             })
         };
         Self {
+            level,
             consumer_groups: ConsumerGroupClient::new(Arc::clone(&leaders), count, rpc.clone()),
             router: Router::new(leaders, count, rpc.clone(), planted_bug),
             quorum_loss: quorum_loss.clone(),

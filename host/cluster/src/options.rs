@@ -5,10 +5,11 @@ use std::{
     time::Duration,
 };
 
+use stead_auth::Secret;
 use stead_bootstrap::Seed;
 use stead_consensus::SnapshotTransferLimits;
+use stead_model::FormatLevel;
 use stead_placement::Settings;
-use stead_transport::{PROTOCOL_VERSION_MAX, PROTOCOL_VERSION_MIN, ProtocolVersions};
 
 /// How a node joins a cluster, or creates one.
 pub struct ClusterOptions {
@@ -18,6 +19,8 @@ pub struct ClusterOptions {
     pub listener: TcpListener,
     /// The addresses at which others reach this node.
     pub addresses: AdvertisedAddresses,
+    /// Encrypts and authenticates all traffic between nodes.
+    pub secret: Option<Secret>,
     /// The gossip addresses of other nodes.
     pub seeds: Vec<Seed>,
     /// The number of nodes that create the cluster together.
@@ -34,16 +37,8 @@ pub struct ClusterOptions {
     pub has_fault_injection: bool,
     /// The limits on copying replicas to other nodes.
     pub snapshot_transfers: SnapshotTransferLimits,
-    /// Limits the protocol version, for tests of upgrades.
-    pub protocol_version_max: Option<u16>,
-}
-
-impl ClusterOptions {
-    pub(crate) fn protocol_versions(&self) -> ProtocolVersions {
-        let max = self.protocol_version_max.unwrap_or(PROTOCOL_VERSION_MAX);
-        let max = max.clamp(PROTOCOL_VERSION_MIN, PROTOCOL_VERSION_MAX);
-        ProtocolVersions { min: PROTOCOL_VERSION_MIN, max }
-    }
+    /// The highest format level that this node supports.
+    pub level_max: FormatLevel,
 }
 
 /// The addresses at which others reach a node.

@@ -11,10 +11,10 @@ use std::{
 use futures::future::BoxFuture;
 use stead_api::{
     Acknowledgement, CallError, ClusterChangeError, ClusterStatus, CommandReply, ComponentInfo,
-    DeadLetter, DeferredCommand, DeployError, DeployedType, DrainResponse, EntitySnapshot,
-    EntityStatus, EntityTimer, EventPage, FeedPage, FeedQuery, LeasedEvent, LiveQuery, LiveRows,
-    NodeCounters, NodeStatus, QuorumRecoveryReport, QuorumRecoveryRequest, Service,
-    SubscriptionStatus, TracedCommand, VersionInfo, ViewError, ViewQuery, ViewStatus,
+    CreatedCluster, DeadLetter, DeferredCommand, DeployError, DeployedType, DrainResponse,
+    EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage, FeedQuery, LeasedEvent,
+    LiveQuery, LiveRows, NodeCounters, NodeStatus, QuorumRecoveryReport, QuorumRecoveryRequest,
+    Service, SubscriptionStatus, TracedCommand, VersionInfo, ViewError, ViewQuery, ViewStatus,
 };
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, Manifest, NodeId, Query,
@@ -308,6 +308,10 @@ impl Service for Cluster {
         self.0.views.status()
     }
 
+    fn view_sources(&self, name: &ViewName) -> Result<Vec<EntityType>, ViewError> {
+        self.0.views.sources(name).map_err(|error| self.view_error(error))
+    }
+
     fn query_view(
         &self,
         name: ViewName,
@@ -349,9 +353,30 @@ impl Service for Cluster {
     fn cluster_status(&self) -> BoxFuture<'_, ClusterStatus> {
         Box::pin(async move {
             match self.member().ok().and_then(|member| member.state.cluster()) {
-                Some(cluster) => self.0.core.status.status(cluster).await,
+                Some(cluster) => ClusterStatus {
+                    format_level: self.0.core.level.report().cluster.0,
+                    ..self.0.core.status.status(cluster).await
+                },
                 None => ClusterStatus::default(),
             }
+        })
+    }
+
+    fn create_cluster(&self) -> BoxFuture<'_, Result<CreatedCluster, ClusterChangeError>> {
+        Box::pin(async move {
+            let member = self.0.member.as_ref().ok_or_else(|| {
+                ClusterChangeError::Refused(
+                    "this node runs alone; start it with cluster.enabled=true".into(),
+                )
+            })?;
+            member.state.create_cluster().await
+        })
+    }
+
+    fn awaits_replicas(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Some(member) = &self.0.member else { return false };
+            member.initial_replication.is_pending(self.cluster_status()).await
         })
     }
 

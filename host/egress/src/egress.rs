@@ -11,15 +11,12 @@ use std::{
 use bytes::Bytes;
 use http::{HeaderValue, Request, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper_rustls::{ConfigBuilderExt, HttpsConnector, HttpsConnectorBuilder};
+use hyper_rustls::HttpsConnector;
 use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
     rt::{TokioExecutor, TokioTimer},
 };
-use rustls::{
-    ClientConfig,
-    crypto::{CryptoProvider, ring},
-};
+use stead_auth::https_connector;
 use stead_model::{HttpRequest, Manifest, MessageResult, Rejection};
 use tokio::sync::Semaphore;
 
@@ -83,7 +80,7 @@ struct Inner {
     options: EgressOptions,
     filter: AddressFilter,
     /// Created with the first request, because it reads the system's certificates.
-    client: OnceLock<Result<HttpClient, String>>,
+    client: OnceLock<HttpClient>,
     breakers: CircuitBreakers,
     in_progress: Semaphore,
 }
@@ -155,7 +152,7 @@ impl Egress {
     async fn exchange(&self, request: &HttpRequest) -> Result<Vec<u8>, Failure> {
         let Inner { options, filter, client, .. } = &*self.0;
         let client = client.get_or_init(|| new_client(filter.clone(), options.timeout));
-        let client = client.as_ref().map_err(|error| Failure::OfRequest(error.clone()))?;
+
         let sent = self.with_secrets(request).await?;
         let response = client.request(sent).await.map_err(|error| connection_failure(&error))?;
         let (parts, body) = response.into_parts();
@@ -248,38 +245,15 @@ impl Egress {
     }
 }
 
-/// rustls recommends another provider, because this one has no post-quantum algorithms. But that one needs
-/// a C compiler and minutes to build.
-#[expect(deprecated, reason = "see above")]
-fn crypto_provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
-
-/// A client that trusts the system's certificates, or Mozilla's if there are none.
-fn new_client(filter: AddressFilter, timeout: Duration) -> Result<HttpClient, String> {
-    let tls = || {
-        ClientConfig::builder_with_provider(crypto_provider())
-            .with_safe_default_protocol_versions()
-            .map_err(|error| format!("TLS is not available: {error}"))
-    };
-    let tls = match tls()?.with_native_roots() {
-        Ok(tls) => tls,
-        Err(error) => {
-            tracing::info!(%error, "HTTP requests use Mozilla's certificates");
-            tls()?.with_webpki_roots()
-        }
-    };
+fn new_client(filter: AddressFilter, timeout: Duration) -> HttpClient {
     let mut connector = HttpConnector::new_with_resolver(filter);
-    connector.enforce_http(false);
+
     connector.set_nodelay(true);
     // Leaves time for another address of the host.
     connector.set_connect_timeout(Some(timeout / 2));
-    let connector = HttpsConnectorBuilder::new()
-        .with_tls_config(tls.with_no_client_auth())
-        .https_or_http()
-        .enable_http1()
-        .wrap_connector(connector);
-    Ok(Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector))
+    Client::builder(TokioExecutor::new())
+        .pool_timer(TokioTimer::new())
+        .build(https_connector(connector, true))
 }
 
 fn unusable_secret(name: &str, reason: &str) -> Failure {

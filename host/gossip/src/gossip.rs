@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use stead_auth::Secret;
 use stead_model::{ClusterId, NodeId};
 use tokio::{
     sync::{broadcast, mpsc, oneshot},
@@ -24,6 +25,7 @@ use crate::{
     error::{GossipError, IdentifyError},
     events::{IdentifiedNode, MemberList, SequencedEvent},
     identity::Identity,
+    sessions::Sessions,
     swim::Swim,
     worker::{Command, Published, Shared, Worker},
 };
@@ -50,6 +52,8 @@ pub struct GossipOptions {
     pub socket: UdpSocket,
     /// The seed of all random choices. It should be random itself.
     pub seed: u64,
+    /// The cluster's secret. Without it, packets are neither encrypted nor authenticated.
+    pub secret: Option<Secret>,
 }
 
 /// The running gossip of a node.
@@ -87,7 +91,12 @@ impl Gossip {
     /// # Errors
     /// [`GossipError::Config`] or [`GossipError::Start`].
     pub fn start(options: GossipOptions) -> Result<Self, GossipError> {
-        let GossipOptions { config, identity, cluster, socket, seed } = options;
+        let GossipOptions { mut config, identity, cluster, socket, seed, secret } = options;
+        let sessions = secret.as_ref().map(Sessions::new);
+        if sessions.is_some() {
+            config.packet_bytes_max =
+                config.packet_bytes_max.saturating_sub(Sessions::OVERHEAD_BYTES);
+        }
         let leave_timeout = config.leave_interval * u32::from(config.leave_messages);
         let identify_timeout = config.identify_timeout;
         let swim = Swim::new(config, identity, cluster, seed, Duration::ZERO)?;
@@ -99,7 +108,8 @@ impl Gossip {
             is_running: true,
         }));
         let weak_events = events.downgrade();
-        let worker = Worker::new(swim, socket, command_queue, events, Arc::clone(&shared))?;
+        let worker =
+            Worker::new(swim, sessions, socket, command_queue, events, Arc::clone(&shared))?;
         let thread = std::thread::Builder::new()
             .name("stead-gossip".to_owned())
             .spawn(move || worker.run())

@@ -10,8 +10,7 @@
 //! - [`Gossip`] runs it: a socket and a thread of its own, which neither guests nor a slow disk
 //!   can block.
 //!
-//! Packets are not authenticated: a host that can send datagrams to the gossip port can forge
-//! the membership. Restrict the port to the cluster's network.
+//! With the cluster's secret, packets are encrypted, and forged or replayed packets are dropped.
 
 #![forbid(unsafe_code)]
 
@@ -22,6 +21,7 @@ mod events;
 mod gossip;
 mod identity;
 mod packet;
+mod sessions;
 mod swim;
 mod worker;
 

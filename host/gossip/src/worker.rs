@@ -20,6 +20,7 @@ use crate::{
     counters::Counters,
     error::{EnterError, GossipError, IdentifyError},
     events::{IdentifiedNode, MemberList, MembershipEvent, SequencedEvent},
+    sessions::{Received, Sessions},
     swim::{Action, Input, Swim},
 };
 
@@ -35,6 +36,9 @@ const IDENTIFY_CALLERS_MAX: usize = 256;
 
 /// The delay after the socket failed.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
+
+/// The least time between two warnings about unauthenticated datagrams.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 type IdentifyReply = oneshot::Sender<Result<IdentifiedNode, IdentifyError>>;
 
@@ -88,6 +92,9 @@ pub(crate) struct Worker {
 
 struct State {
     swim: Swim,
+    /// `None` without a secret.
+    sessions: Option<Sessions>,
+    warned_at: Option<Instant>,
     /// A duplicate of the runtime's socket. It can be read before the timers are checked, also if
     /// the runtime has not noticed new data yet.
     socket: UdpSocket,
@@ -127,6 +134,7 @@ enum Wakeup {
 impl Worker {
     pub(crate) fn new(
         swim: Swim,
+        sessions: Option<Sessions>,
         socket: UdpSocket,
         commands: mpsc::Receiver<Command>,
         events: broadcast::Sender<SequencedEvent>,
@@ -138,6 +146,8 @@ impl Worker {
         let runtime = runtime.enable_io().enable_time().build().map_err(GossipError::start)?;
         let state = State {
             swim,
+            sessions,
+            warned_at: None,
             socket: duplicate,
             events,
             shared,
@@ -232,7 +242,7 @@ impl State {
                 Ok((_, from)) if self.blocked.contains(&from) => {}
                 Ok((length, from)) => {
                     let bytes = buffer.get(..length).unwrap_or_default();
-                    self.handle_input(Input::Datagram { from, bytes });
+                    self.handle_datagram(from, bytes);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     return SocketState::Empty;
@@ -245,6 +255,32 @@ impl State {
             }
         }
         SocketState::HasMore
+    }
+
+    fn handle_datagram(&mut self, from: SocketAddr, bytes: &[u8]) {
+        let Some(sessions) = &mut self.sessions else {
+            return self.handle_input(Input::Datagram { from, bytes });
+        };
+        match sessions.receive(from, bytes) {
+            Received::Packet(bytes) => self.handle_input(Input::Datagram { from, bytes: &bytes }),
+            Received::Send(to, datagram) => self.send(to, &datagram),
+            Received::Replayed => tracing::debug!(%from, "dropped a replayed datagram"),
+            Received::Unauthenticated => {
+                if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                    self.warned_at = Some(Instant::now());
+                    tracing::warn!(%from, "dropped a datagram whose sender lacks this node's cluster.secret");
+                }
+            }
+        }
+    }
+
+    fn send(&self, to: SocketAddr, datagram: &[u8]) {
+        // The protocol tolerates lost datagrams.
+        if !self.blocked.contains(&to)
+            && let Err(error) = self.socket.send_to(datagram, to)
+        {
+            tracing::debug!(%error, %to, "can't send a datagram");
+        }
     }
 
     fn handle_command(&mut self, command: Command) {
@@ -289,12 +325,12 @@ impl State {
         }
         for action in actions {
             match action {
-                Action::Send { to, .. } if self.blocked.contains(&to) => {}
                 Action::Send { to, bytes } => {
-                    // The protocol tolerates lost datagrams.
-                    if let Err(error) = self.socket.send_to(&bytes, to) {
-                        tracing::debug!(%error, %to, "can't send a datagram");
-                    }
+                    let datagram = match &mut self.sessions {
+                        Some(sessions) => sessions.send(to, bytes),
+                        None => bytes,
+                    };
+                    self.send(to, &datagram);
                 }
                 Action::Publish(event) => self.publish(event),
             }

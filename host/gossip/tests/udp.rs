@@ -29,7 +29,8 @@ fn identity(node: u128, gossip: SocketAddr, epoch: u64) -> Identity {
 fn start_at(node: u128, socket: UdpSocket, epoch: u64, cluster: Option<ClusterId>) -> Gossip {
     let identity = identity(node, socket.local_addr().expect("an address"), epoch);
     let (config, seed) = (Config::default(), node as u64);
-    Gossip::start(GossipOptions { config, identity, cluster, socket, seed }).expect("started")
+    Gossip::start(GossipOptions { config, identity, cluster, socket, seed, secret: None })
+        .expect("started")
 }
 
 fn start(node: u128, cluster: Option<ClusterId>) -> (Gossip, SocketAddr) {
@@ -208,7 +209,7 @@ fn start_errors_name_the_cause() {
     let mut identity = identity(1, address, 1);
     identity.peer.set_port(0);
     let (config, cluster, seed) = (Config::default(), None, 1);
-    let options = GossipOptions { config, identity, cluster, socket, seed };
+    let options = GossipOptions { config, identity, cluster, socket, seed, secret: None };
     let error = Gossip::start(options).expect_err("no port").to_string();
     assert!(error.contains("peer address"), "{error}");
     let (gossip, _) = start(1, None);

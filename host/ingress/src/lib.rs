@@ -11,17 +11,16 @@
 //!
 //! Everything has a limit, see [`ConnectionLimits`], [`BodyLimits`], [`IngressOptions`] and
 //! [`AdminOptions`].
-//!
-//! The admin API has no authentication: every client that reaches its port can deploy code. Bind it to a
-//! loopback address, or put an authenticating proxy in front of it.
 
 #![forbid(unsafe_code)]
 
 mod admin;
 mod arguments;
+mod bearer_token;
 mod entity;
 mod json;
 mod limits;
+mod monitoring;
 mod origin;
 mod percent;
 mod problem;
@@ -35,4 +34,5 @@ mod service_errors;
 pub use admin::serve_admin;
 pub use entity::{RouteError, check_routes, serve_ingress};
 pub use limits::{AdminOptions, BodyLimits, ConnectionLimits, IngressOptions};
-pub use server::{ConnectionCounts, listen};
+pub use monitoring::serve_monitoring;
+pub use server::{CertificateError, ConnectionCounts, Listener, TlsCertificate, listen};

@@ -152,6 +152,8 @@ pub struct IngressOptions {
     pub bodies: BodyLimits,
     /// Limits on the size of a body and on a caller's timeout.
     pub requests: RequestLimits,
+    /// Whether callers learn why an entity's code has failed. The reason may contain the data of other callers.
+    pub shows_failure_details: bool,
 }
 
 /// Options of the admin API.
@@ -173,6 +175,11 @@ pub struct AdminOptions {
     pub heartbeat_ms: u64,
     /// The address of the ingress, for `GET /status`.
     pub ingress_address: Option<std::net::SocketAddr>,
+    /// Verifies the tokens of operators.
+    #[serde(skip)]
+    pub secret: Option<stead_auth::Secret>,
+    /// Whether clients on this machine need no token.
+    pub trusts_loopback: bool,
 }
 
 impl Default for AdminOptions {
@@ -185,6 +192,8 @@ impl Default for AdminOptions {
             followers_max: 256,
             heartbeat_ms: 15_000,
             ingress_address: None,
+            secret: None,
+            trusts_loopback: true,
         }
     }
 }

@@ -1,54 +1,65 @@
-//! Refuses requests that web pages in a browser send to the admin API or the MCP endpoint.
+//! Refuses requests that foreign web pages send from a browser.
 //!
-//! Two checks are necessary. A request with an `Origin` must come from the API's own origin;
-//! this stops cross-site request forgery. If the API listens on a loopback address, the `Host`
-//! must be a loopback name or address; this stops DNS rebinding.
+//! Two checks are necessary. An `Origin` must be the server's own origin; this stops cross-site request forgery. If the
+//! client connects from a loopback address, the `Host` must be `localhost` or an address; this stops DNS rebinding, also
+//! through `kubectl port-forward`. Both checks accept the configured hosts, too.
 
 use std::net::IpAddr;
 
 use http::{
-    HeaderMap, StatusCode, Uri,
+    Request, StatusCode,
     header::{HOST, ORIGIN},
 };
 
 use crate::problem::Problem;
 
-/// Checks a request. `loopback` says whether the server listens on a loopback address.
-pub fn check(headers: &HeaderMap, uri: &Uri, loopback: bool) -> Result<(), Problem> {
-    check_headers(headers, uri, loopback)
-        .map_err(|reason| Problem::new(StatusCode::FORBIDDEN, "foreign-origin", reason))
-}
-
-fn check_headers(headers: &HeaderMap, uri: &Uri, loopback: bool) -> Result<(), &'static str> {
-    let text = |name| headers.get(name).map(|value: &http::HeaderValue| value.to_str());
-    let host = match (uri.authority(), text(HOST)) {
-        // HTTP/2 has the host in the URI.
-        (Some(authority), _) => authority.as_str(),
-        (None, Some(Ok(host))) => host,
-        (None, Some(Err(_))) => return Err("the Host header is not text"),
-        (None, None) => "",
-    };
-    if loopback && !host.is_empty() && !is_loopback(host) {
-        return Err(
-            "the server listens on a loopback address, but the Host header has another name; use localhost",
-        );
+/// Checks a request from the address `peer`.
+pub fn check<B>(
+    request: &Request<B>,
+    peer: IpAddr,
+    allowed_hosts: &[String],
+) -> Result<(), Problem> {
+    let text = |name| request.headers().get(name).map(|value| value.to_str().unwrap_or("?"));
+    let is_allowed =
+        |host| allowed_hosts.iter().any(|allowed| allowed.eq_ignore_ascii_case(without_port(host)));
+    // HTTP/2 has the host in the URI.
+    let host = request
+        .uri()
+        .authority()
+        .map(|authority| authority.as_str())
+        .or_else(|| text(HOST))
+        .unwrap_or_default();
+    if peer.is_loopback() && needs_dns(without_port(host)) && !is_allowed(host) {
+        return Err(refusal(
+            "a client on the node's machine must use localhost or an IP address as the Host",
+        ));
     }
-    match text(ORIGIN) {
+    match text(ORIGIN).map(|origin| origin.split_once("://")) {
         None => Ok(()),
-        Some(Ok(origin)) if origin.split_once("://").is_some_and(|(_, of)| of == host) => Ok(()),
-        Some(_) => Err("requests from web pages of other origins are refused"),
+        Some(Some((_, origin))) if origin == host || is_allowed(origin) => Ok(()),
+        Some(_) => Err(refusal("requests from web pages of other origins are refused")),
     }
 }
 
-/// Whether a host, with or without a port, is a loopback name or address.
-fn is_loopback(host: &str) -> bool {
-    let name = match host.strip_prefix('[') {
+fn refusal(reason: &str) -> Problem {
+    let detail = format!(
+        "{reason}; the settings ingress.allowed-hosts and admin.allowed-hosts allow other names"
+    );
+    Problem::new(StatusCode::FORBIDDEN, "foreign-origin", detail)
+}
+
+fn without_port(host: &str) -> &str {
+    match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.split(':').next().unwrap_or_default(),
-    };
-    name.eq_ignore_ascii_case("localhost")
-        || name.to_ascii_lowercase().ends_with(".localhost")
-        || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    }
+}
+
+/// Whether a browser asks a DNS server for this name.
+fn needs_dns(name: &str) -> bool {
+    let is_localhost =
+        name.rsplit('.').next().is_some_and(|last| last.eq_ignore_ascii_case("localhost"));
+    !name.is_empty() && !is_localhost && name.parse::<IpAddr>().is_err()
 }
 
 #[cfg(test)]
@@ -57,12 +68,13 @@ mod tests {
 
     #[track_caller]
     fn check(host: &str, origin: Option<&str>, loopback: bool, accepted: bool) {
-        let mut headers = HeaderMap::new();
-        headers.insert(HOST, host.parse().expect("a header"));
+        let mut request = Request::builder().header(HOST, host);
         if let Some(origin) = origin {
-            headers.insert(ORIGIN, origin.parse().expect("a header"));
+            request = request.header(ORIGIN, origin);
         }
-        let result = check_headers(&headers, &Uri::from_static("/types"), loopback);
+        let peer = IpAddr::from([if loopback { 127 } else { 10 }, 0, 0, 1]);
+        let result =
+            super::check(&request.body(()).expect("a request"), peer, &["shop.example".into()]);
         assert_eq!(result.is_ok(), accepted, "{host} {origin:?} {result:?}");
     }
 
@@ -76,6 +88,8 @@ mod tests {
         }
         check("evil.example:8081", None, true, false);
         check("evil.example:8081", Some("http://evil.example:8081"), true, false);
+        check("shop.example:443", None, true, true);
+        check("api.example", Some("https://shop.example"), false, true);
         check("localhost.evil.example", None, true, false);
         check("node-1.internal:8081", None, false, true);
         check("node-1.internal:8081", Some("http://evil.example"), false, false);

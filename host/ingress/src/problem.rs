@@ -65,6 +65,15 @@ impl Problem {
         self
     }
 
+    /// Removes text that an entity's code may have written while it failed, such as the message of a panic.
+    #[must_use]
+    pub fn without_failure_details(mut self) -> Self {
+        if matches!(self.kind, "entity-failed" | "replay-failed" | "dead-letter") {
+            self.detail = "the entity's code failed; the node's log has the reason".into();
+        }
+        self
+    }
+
     /// Adds a member.
     #[must_use]
     pub fn with(mut self, name: &str, value: &(impl Serialize + ?Sized)) -> Self {

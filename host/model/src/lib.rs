@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod address;
+mod authentication;
 mod cloud_event;
 mod consumer_group;
 mod cron;
@@ -16,6 +17,7 @@ mod effect;
 mod entry;
 mod event_queue;
 mod feed;
+mod format_level;
 mod http_request;
 mod identity;
 mod ids;
@@ -39,6 +41,7 @@ mod view_name;
 mod webhook;
 
 pub use address::{Address, AddressError, ENTITY_ID_BYTES_MAX, EntityId, EntityType};
+pub use authentication::{Authentication, Principal};
 pub use cloud_event::RecordedEvent;
 pub use consumer_group::{ConsumerGroup, GroupEvent};
 pub use cron::CronExpression;
@@ -48,6 +51,7 @@ pub use effect::{Effect, EffectError, EffectId, EffectIdError, MessageId, Messag
 pub use entry::{Cause, Entry, Item, OutcomeItem, SnapshotItem};
 pub use event_queue::EventQueueId;
 pub use feed::{FeedPosition, FeedPositionError};
+pub use format_level::FormatLevel;
 pub use http_request::HttpRequest;
 pub use identity::{ClusterId, NodeId};
 pub use ids::{

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ConsumerGroup, DeployedSubscription, Description, Destination, EntityType, SUBSCRIPTIONS_MAX,
-    Subscription, SubscriptionControls, SubscriptionId, Webhook,
+    Authentication, ConsumerGroup, DeployedSubscription, Description, Destination, EntityType,
+    SUBSCRIPTIONS_MAX, Subscription, SubscriptionControls, SubscriptionId, Webhook,
 };
 
 /// The most routes of a type.
@@ -28,6 +28,9 @@ pub struct Manifest {
     /// Which events are kept.
     #[serde(default)]
     pub retention: Retention,
+    /// The tokens that callers must send. Without it, anyone who reaches the ingress can call the type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authentication: Option<Authentication>,
     /// Commands that only messages of entities can send. For other callers they don't exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub internal_commands: Vec<String>,
@@ -131,6 +134,9 @@ pub enum ManifestError {
     /// The component has no such command.
     #[error("internal-commands: the component has no command {0:?}")]
     UnknownInternalCommand(String),
+    /// The settings of authentication are not valid.
+    #[error("authentication: {0}")]
+    Authentication(&'static str),
     /// A host is not valid.
     #[error("http-hosts: expected a host such as api.example.com or *.example.com, not {0:?}")]
     HttpHost(String),
@@ -171,6 +177,7 @@ impl Manifest {
             isolation: Isolation::default(),
             snapshot: SnapshotPolicy::default(),
             retention: Retention::default(),
+            authentication: None,
             internal_commands: Vec::new(),
             http_hosts: Vec::new(),
             subscriptions: BTreeMap::new(),
@@ -237,6 +244,9 @@ impl Manifest {
             return Err(ManifestError::UnknownPublicEvent(unknown.clone()));
         }
         self.check_subscriptions(description)?;
+        if let Some(mistake) = self.authentication.as_ref().and_then(Authentication::mistake) {
+            return Err(ManifestError::Authentication(mistake));
+        }
         if self.routes.len() > ROUTES_MAX {
             return Err(ManifestError::TooManyRoutes(self.routes.len()));
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::{Address, Command, Effect, EffectError, Rejection, effect};
+use crate::{Address, Command, Effect, EffectError, Principal, Rejection, effect};
 
 /// A command that an entity sends to another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub struct Message {
     /// For a deferred command: the id of the client's request. Ignored unless sender and receiver are the same
     /// entity.
     pub deferred_id: Option<Box<str>>,
+    /// For a deferred command: the authenticated client.
+    pub principal: Option<Arc<Principal>>,
 }
 
 /// What became of a message: the receiver's reply or its rejection. The receiver's partition records
@@ -49,6 +51,7 @@ struct MessageBody<'a> {
     #[serde(default)]
     is_response: bool,
     deferred_id: Option<String>,
+    principal: Option<Arc<Principal>>,
 }
 
 /// The argument of the command that returns a response.
@@ -81,6 +84,8 @@ struct DeferredMessage<'a> {
     command: &'a str,
     body_base64: String,
     deferred_id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    principal: Option<&'a Principal>,
 }
 
 #[derive(Serialize)]
@@ -121,6 +126,7 @@ impl Message {
             context: parsed.context.map(|json| json.get().into()),
             is_response: parsed.is_response,
             deferred_id: parsed.deferred_id.map(String::into_boxed_str),
+            principal: parsed.principal,
         })
     }
 
@@ -132,6 +138,7 @@ impl Message {
             command: &command.name,
             body_base64: STANDARD.encode(&command.body),
             deferred_id: command.request_id.to_string(),
+            principal: command.principal.as_deref(),
         };
         let body = serde_json::to_vec(&message).expect("the keys are texts");
         Effect { kind: Self::KIND.to_owned(), body }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{Address, EffectId, EntryId, RequestId, TraceContext};
+use crate::{Address, EffectId, EntryId, Principal, RequestId, TraceContext};
 
 /// A request to one entity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,6 +71,8 @@ pub struct Command {
     pub is_deferred: bool,
     /// A subscription sends it for an event. Unlike other messages, it is subject to back-pressure.
     pub is_event: bool,
+    /// The client, if the type authenticates its callers.
+    pub principal: Option<Arc<Principal>>,
 }
 
 /// Who sent a command.
@@ -95,4 +97,6 @@ pub struct Query {
     pub name: Arc<str>,
     /// The argument.
     pub body: Bytes,
+    /// The client, if the type authenticates its callers.
+    pub principal: Option<Arc<Principal>>,
 }

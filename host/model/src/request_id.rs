@@ -41,6 +41,13 @@ impl RequestId {
         Self::Generated((u128::from(now.get()) << 80) | (random >> 48))
     }
 
+    /// The time in a generated id.
+    #[must_use]
+    pub fn generated_at(&self) -> Option<crate::TimestampMs> {
+        let Self::Generated(id) = self else { return None };
+        Some(crate::TimestampMs((id >> 80) as u64))
+    }
+
     /// The id under which the acceptance of a deferred command is recorded, and later its result. No client
     /// can send it, because it has a space.
     #[must_use]

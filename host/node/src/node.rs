@@ -94,6 +94,7 @@ pub enum OpenError {
 pub struct Node(Arc<Inner>);
 
 struct Inner {
+    directory: PathBuf,
     count: PartitionCount,
     consensus: Consensus,
     partitions: Partitions<SandboxGuests>,
@@ -164,6 +165,7 @@ impl Node {
             ticker,
         };
         let node = Self(Arc::new(Inner {
+            directory: options.directory,
             count,
             consensus,
             partitions,
@@ -232,6 +234,7 @@ impl Node {
     pub fn status(&self) -> NodeStatus {
         let inner = &*self.0;
         let inputs = StatusInputs {
+            directory: &inner.directory,
             node: inner.consensus.node_id(),
             started_at: inner.started_at,
             recovery: &inner.recovery,

@@ -205,8 +205,18 @@ impl<G: ActorGuests> Partitions<G> {
         command: Command,
         deadline: Instant,
     ) -> Result<CommandReply, CallError> {
-        let (context, response) = self.call(EntityRequest::Command(command), deadline).await?;
-        context.command_reply(response)
+        let span = stead_telemetry::CommandSpan::start(&command);
+        let result = self
+            .call(EntityRequest::Command(command), deadline)
+            .await
+            .and_then(|(context, response)| context.command_reply(response));
+        match (span, &result) {
+            (None, _)
+            | (_, Ok(CommandReply { replayed: true, .. }) | Err(CallError::Rejected(_))) => {}
+            (Some(span), Ok(_)) => span.end_recorded(),
+            (Some(span), Err(_)) => span.end_failed(),
+        }
+        result
     }
 
     /// Sends a query to its entity.

@@ -2,7 +2,9 @@
 
 use std::{sync::LazyLock, time::Instant};
 
-use stead_model::{Address, Command, Description, EntityType, Event, Outcome, Rejection, topic};
+use stead_model::{
+    Address, Command, Description, EntityType, Event, Outcome, Query, Rejection, topic,
+};
 use stead_partition::{GuestFault, Guests};
 use stead_sandbox::{Entity, LoadedComponent, SandboxFault};
 
@@ -107,11 +109,12 @@ impl Guests for SandboxGuests {
         entity: &mut Self::Entity,
         command: &Command,
     ) -> Result<Result<Outcome, Rejection>, GuestFault> {
-        let Command { address, sender, name, body, .. } = command;
+        let Command { address, sender, principal, name, body, .. } = command;
         match (instance, entity) {
-            (Instance::Wasm(instance), Some(entity)) => {
-                instance.handle(entity, &address.id, sender, name, body).map_err(fault)
-            }
+            (Instance::Wasm(instance), Some(entity)) => stead_telemetry::execute(command, || {
+                instance.handle(entity, &address.id, sender, principal.as_ref(), name, body)
+            })
+            .map_err(fault),
             (Instance::Wasm(_), None) => {
                 Err(GuestFault::Host("the entity is of another instance".into()))
             }
@@ -123,14 +126,14 @@ impl Guests for SandboxGuests {
         &mut self,
         instance: &mut Instance,
         entity: &mut Self::Entity,
-        address: &Address,
-        query: &str,
-        body: &[u8],
+        query: &Query,
     ) -> Result<Result<Vec<u8>, Rejection>, GuestFault> {
         let (Instance::Wasm(instance), Some(entity)) = (instance, entity) else {
             return Err(GuestFault::Host("a topic has no queries".into()));
         };
-        instance.query(entity, &address.id, query, body).map_err(fault)
+        instance
+            .query(entity, &query.address.id, query.principal.as_ref(), &query.name, &query.body)
+            .map_err(fault)
     }
 
     fn snapshot(

@@ -9,6 +9,7 @@ use crate::cpu_time::process_cpu_time;
 
 pub(crate) struct StatusInputs<'a> {
     pub node: NodeId,
+    pub directory: &'a std::path::Path,
     pub started_at: TimestampMs,
     pub recovery: &'a RecoveryReport,
     pub journal: JournalStatus,
@@ -21,8 +22,9 @@ pub(crate) struct StatusInputs<'a> {
 
 pub(crate) fn node_status(inputs: StatusInputs<'_>, counters: &Counters) -> NodeStatus {
     let mut problems = inputs.journal.problems;
-    // A type that can't be served is a problem, but the node serves the others.
-    let ready = !inputs.is_stopping && problems.is_empty();
+    // With a full disk, the node still serves reads. With a type that it can't load, it serves the others.
+    let ready = !inputs.is_stopping && !inputs.journal.has_failed;
+    let disk = rustix::fs::statvfs(inputs.directory).ok();
     if inputs.is_stopping {
         problems.push("the node is stopping".into());
     }
@@ -43,7 +45,13 @@ pub(crate) fn node_status(inputs: StatusInputs<'_>, counters: &Counters) -> Node
         pending_messages: counters.pending_effects,
         guest_memory_bytes: counters.memory_bytes,
         journal_bytes: inputs.journal.bytes,
+        unapplied_entries: inputs.journal.unapplied as u64,
+        resident_bytes: resident_bytes().unwrap_or_default(),
+        disk_bytes: disk.as_ref().map_or(0, |disk| disk.f_blocks * disk.f_frsize),
+        disk_free_bytes: disk.map_or(0, |disk| disk.f_bavail * disk.f_frsize),
         commands: counters.commands,
+        messages: counters.messages,
+        timer_commands: counters.timer_commands,
         queries: counters.queries,
         events: counters.events,
         rejections: counters.rejections,
@@ -55,6 +63,12 @@ pub(crate) fn node_status(inputs: StatusInputs<'_>, counters: &Counters) -> Node
         log_fsyncs: inputs.journal.log_commits,
         cpu_time_us: cpu_time_us(),
     }
+}
+
+fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kib: u64 = status.split_once("VmRSS:")?.1.split_whitespace().next()?.parse().ok()?;
+    Some(kib << 10)
 }
 
 pub(crate) fn cpu_time_us() -> u64 {

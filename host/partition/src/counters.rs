@@ -7,6 +7,10 @@ use std::ops::Add;
 pub struct Counters {
     /// Commands handled.
     pub commands: u64,
+    /// Commands that messages, responses and subscriptions sent.
+    pub messages: u64,
+    /// Commands that timers sent.
+    pub timer_commands: u64,
     /// Queries answered.
     pub queries: u64,
     /// Events recorded.
@@ -61,6 +65,8 @@ impl Add for Counters {
     fn add(self, other: Self) -> Self {
         Self {
             commands: self.commands + other.commands,
+            messages: self.messages + other.messages,
+            timer_commands: self.timer_commands + other.timer_commands,
             queries: self.queries + other.queries,
             events: self.events + other.events,
             rejections: self.rejections + other.rejections,

@@ -1,6 +1,6 @@
 //! The interface through which the engine runs entities.
 
-use stead_model::{Address, Command, Event, Outcome, Rejection};
+use stead_model::{Address, Command, Event, Outcome, Query, Rejection};
 
 /// Runs entities: the sandbox in production, native code in simulation.
 ///
@@ -56,9 +56,7 @@ pub trait Guests {
         &mut self,
         instance: &mut Self::Instance,
         entity: &mut Self::Entity,
-        address: &Address,
-        query: &str,
-        body: &[u8],
+        query: &Query,
     ) -> Result<Result<Vec<u8>, Rejection>, GuestFault>;
 
     /// Returns a snapshot of the entity's state.

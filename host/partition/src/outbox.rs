@@ -445,6 +445,11 @@ impl Outbox {
             }
             _ => Sender::Entity(pending.from.clone()),
         };
+        // An entity can't act for a client towards another entity.
+        let principal = match (&pending.request, &sender) {
+            (OutgoingRequest::Message(message), Sender::Client) => message.principal.clone(),
+            _ => None,
+        };
         let trace = match &pending.request {
             // The receiver's outcome has caused the response.
             OutgoingRequest::Message(message) if is_response => {
@@ -466,6 +471,7 @@ impl Outbox {
             trace: Some(trace),
             is_deferred: false,
             is_event: pending.subscription.is_some(),
+            principal,
         })))
     }
 

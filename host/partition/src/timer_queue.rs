@@ -185,6 +185,7 @@ fn command(timer: &DueTimer) -> Command {
         trace: timer.trace,
         is_deferred: false,
         is_event: false,
+        principal: None,
     }
 }
 

@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use stead_model::{
     Address, Command, Description, EffectId, EntityId, EntityRequest, EntityType, EntryId, Event,
-    EventQueueId, FeedPosition, Manifest, Operation, Outcome, Rejection, RequestId, Sender,
+    EventQueueId, FeedPosition, Manifest, Operation, Outcome, Query, Rejection, RequestId, Sender,
     SequenceNumber, SubscriptionCursor, SubscriptionId, Term, TimestampMs, TypeVersion,
 };
 use stead_partition::{
@@ -99,9 +99,7 @@ impl Guests for EmptyGuests {
         &mut self,
         (): &mut (),
         _: &mut [u64; 3],
-        _: &Address,
-        _: &str,
-        _: &[u8],
+        _: &Query,
     ) -> Result<Result<Vec<u8>, Rejection>, GuestFault> {
         Ok(Ok(vec![]))
     }
@@ -246,6 +244,7 @@ fn activate(engine: &mut Engine<EmptyGuests, ()>, count: u64) {
             trace: None,
             is_deferred: false,
             is_event: false,
+            principal: None,
         });
         let envelope = RequestEnvelope { request, deadline: TimestampMs(u64::MAX), caller: () };
         run(engine, |engine, cx| engine.step(Input::Request(envelope), cx));

@@ -29,8 +29,14 @@ struct Subject {
 
 impl Subject {
     fn handle(&self, instance: &mut Instance, entity: &Entity, id: &EntityId) -> Result<Outcome> {
-        let result =
-            instance.handle(entity, id, &Sender::Client, &self.command, self.body.as_bytes())?;
+        let result = instance.handle(
+            entity,
+            id,
+            &Sender::Client,
+            None,
+            &self.command,
+            self.body.as_bytes(),
+        )?;
         Ok(result.map_err(|rejection| rejection.message)?)
     }
 }
@@ -105,7 +111,7 @@ fn calls(subject: &Subject) -> Result<()> {
         for _ in 0..count {
             black_box(
                 instance
-                    .query(&entity, &id, &subject.query, b"")?
+                    .query(&entity, &id, None, &subject.query, b"")?
                     .map_err(|rejection| rejection.message)?,
             );
         }

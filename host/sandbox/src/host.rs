@@ -44,6 +44,14 @@ impl host::Host for StoreData {
         })
     }
 
+    fn caller_subject(&mut self) -> Result<String> {
+        Ok(self.principal().map_or("", |principal| &principal.subject).to_owned())
+    }
+
+    fn caller_claims(&mut self) -> Result<String> {
+        Ok(self.principal().map_or("{}", |principal| &principal.claims).to_owned())
+    }
+
     fn begin_apply(&mut self) -> Result<()> {
         StoreData::begin_apply(self);
         Ok(())

@@ -1,6 +1,10 @@
 //! Component instances and the calls to their entities.
 
-use stead_model::{EntityId, EntityType, Event, HttpRequest, Outcome, Rejection, Sender};
+use std::sync::Arc;
+
+use stead_model::{
+    EntityId, EntityType, Event, HttpRequest, Outcome, Principal, Rejection, Sender,
+};
 use wasmtime::component::{ResourceAny, ResourceType};
 
 use crate::{
@@ -101,12 +105,13 @@ impl Instance {
         entity: &Entity,
         id: &EntityId,
         sender: &Sender,
+        principal: Option<&Arc<Principal>>,
         command: &str,
         body: &[u8],
     ) -> Result<Result<Outcome, Rejection>, SandboxFault> {
         self.check_handle(entity)?;
         let handled = self.store.call(Phase::Handle, Some(id), |guest, store| {
-            store.data_mut().set_sender(sender);
+            store.data_mut().set_sender(sender, principal);
             guest.entity().call_handle(store, entity.0, Request { name: command, body })
         })?;
         match handled {
@@ -131,11 +136,13 @@ impl Instance {
         &mut self,
         entity: &Entity,
         id: &EntityId,
+        principal: Option<&Arc<Principal>>,
         query: &str,
         body: &[u8],
     ) -> Result<Result<Vec<u8>, Rejection>, SandboxFault> {
         self.check_handle(entity)?;
         let reply = self.store.call(Phase::Query, Some(id), |guest, store| {
+            store.data_mut().set_sender(&Sender::Client, principal);
             guest.entity().call_query(store, entity.0, Request { name: query, body })
         })?;
         match reply {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stead_model::{EntityId, EntityType, GuestLimits, Sender};
+use stead_model::{EntityId, EntityType, GuestLimits, Principal, Sender};
 use wasmtime::component::ResourceTable;
 use wasmtime_wasi::{filesystem::WasiFilesystemCtx, sockets::WasiSocketsCtx};
 
@@ -59,6 +59,7 @@ pub(crate) struct StoreData {
     entity: Option<EntityId>,
     /// Who sent the command that is being handled; otherwise a client.
     sender: Sender,
+    principal: Option<Arc<Principal>>,
     now_ms: Option<u64>,
     lines_logged: u32,
     lines_dropped: u64,
@@ -88,6 +89,7 @@ impl StoreData {
             is_deterministic: true,
             entity: None,
             sender: Sender::Client,
+            principal: None,
             now_ms: None,
             lines_logged: 0,
             lines_dropped: 0,
@@ -112,7 +114,7 @@ impl StoreData {
         if self.entity.as_ref() != entity {
             self.entity = entity.cloned();
         }
-        self.sender = Sender::Client;
+        self.set_sender(&Sender::Client, None);
         self.now_ms = None;
         self.lines_logged = 0;
         self.stderr_tail.clear();
@@ -127,7 +129,7 @@ impl StoreData {
     /// From now on, the call gets the same time, random bytes and sender as a replay.
     pub(crate) fn begin_apply(&mut self) {
         self.is_deterministic = true;
-        self.sender = Sender::Client;
+        self.set_sender(&Sender::Client, None);
     }
 
     /// Ends a call and logs incomplete lines.
@@ -198,8 +200,13 @@ impl StoreData {
         u128::from_le_bytes(bytes)
     }
 
-    pub(crate) fn set_sender(&mut self, sender: &Sender) {
+    pub(crate) fn set_sender(&mut self, sender: &Sender, principal: Option<&Arc<Principal>>) {
+        self.principal = principal.cloned();
         self.sender.clone_from(sender);
+    }
+
+    pub(crate) fn principal(&self) -> Option<&Principal> {
+        self.principal.as_deref()
     }
 
     pub(crate) fn sender(&self) -> &Sender {
@@ -242,7 +249,8 @@ impl StoreData {
         let mut buffer = std::mem::take(own);
         let bytes_max = self.context.limits.log_line_bytes_max;
         act(&mut buffer, bytes_max, &mut |line| {
-            self.emit(tracing::Level::INFO, name, line);
+            // Libraries and forgotten print statements may write the entity's data.
+            self.emit(tracing::Level::DEBUG, name, line);
         });
         match stream {
             Stream::Stdout => self.stdout = buffer,

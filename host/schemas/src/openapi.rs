@@ -18,12 +18,13 @@ pub fn document(title: &str, version: &str, types: &[Interface<'_>]) -> Value {
     definitions.schemas.insert("Problem".into(), problem_schema());
     let tags =
         types.iter().map(|of| json!({"name": of.name(), "description": of.description.summary}));
+    let token = json!({"type": "http", "scheme": "bearer", "bearerFormat": "JWT"});
     json!({
         "openapi": "3.1.0",
         "info": {"title": title, "version": version},
         "tags": tags.collect::<Value>(),
         "paths": paths,
-        "components": {"schemas": definitions.schemas},
+        "components": {"schemas": definitions.schemas, "securitySchemes": {"token": token}},
     })
 }
 
@@ -31,6 +32,7 @@ pub fn document(title: &str, version: &str, types: &[Interface<'_>]) -> Value {
 struct Route<'a> {
     entity_type: &'a str,
     endpoint: Endpoint<'a>,
+    needs_token: bool,
     id: String,
     method: String,
     path: String,
@@ -41,8 +43,16 @@ fn routes(interface: Interface<'_>) -> Vec<Route<'_>> {
     let (entity_type, mut routes) = (interface.name(), Vec::new());
     for endpoint in interface.endpoints() {
         let name = &endpoint.operation.name;
-        let mut add =
-            |id, method, path| routes.push(Route { entity_type, endpoint, id, method, path });
+        let mut add = |id, method, path| {
+            routes.push(Route {
+                entity_type,
+                endpoint,
+                needs_token: interface.manifest.authentication.is_some(),
+                id,
+                method,
+                path,
+            })
+        };
         let method = if endpoint.is_command { "post" } else { "get" };
         add(
             format!("{entity_type}.{name}"),
@@ -90,6 +100,9 @@ impl Route<'_> {
             }
         }
         parameters.extend(is_command.then(idempotency_key));
+        if self.needs_token {
+            members.insert("security".into(), json!([{"token": []}]));
+        }
         members.insert("operationId".into(), json!(self.id));
         members.insert("summary".into(), json!(operation.summary));
         members.insert("tags".into(), json!([self.entity_type]));

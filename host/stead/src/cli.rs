@@ -49,6 +49,7 @@ pub enum Command {
     Status(commands::status::Args),
     Cluster(commands::cluster::Args),
     Partitions(commands::partitions::Args),
+    Token(commands::token::Args),
     Bench(commands::bench::Args),
     Completions(commands::completions::Args),
 }
@@ -87,6 +88,7 @@ impl Command {
             Self::Status(args) => block_on(commands::status::run(&args)),
             Self::Cluster(args) => block_on(commands::cluster::run(&args)),
             Self::Partitions(args) => block_on(commands::partitions::run(&args)),
+            Self::Token(args) => commands::token::run(&args),
             Self::Bench(args) => commands::bench::run(&args),
             Self::Completions(args) => commands::completions::run(&args, &mut Cli::command()),
         }
@@ -125,6 +127,7 @@ impl Command {
             Self::Status(args) => args.client.json,
             Self::Cluster(args) => args.json_output(),
             Self::Partitions(args) => args.client.json,
+            Self::Token(args) => args.json,
             Self::Bench(args) => args.client.json,
         }
     }

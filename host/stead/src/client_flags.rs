@@ -77,12 +77,14 @@ impl ClientFlags {
         }
         Ok(Session {
             screen: Screen::new(self.json),
-            admin: Client::new(settings.admin.clone(), settings.timeout, "--admin or STEAD_ADMIN"),
+            admin: Client::new(settings.admin.clone(), settings.timeout, "--admin or STEAD_ADMIN")
+                .with_token(settings.admin_token.clone()),
             ingress: Client::new(
                 settings.ingress.clone(),
                 settings.timeout,
                 "--ingress or STEAD_INGRESS",
-            ),
+            )
+            .with_token(settings.ingress_token.clone()),
             settings,
             is_ingress_default: is_default("ingress"),
         })

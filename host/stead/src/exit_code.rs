@@ -23,6 +23,8 @@ pub enum ExitCode {
     BuildFailed = 9,
     /// The new version would break callers or replay. Nothing was deployed.
     Incompatible = 10,
+    /// The token is missing, invalid, or doesn't allow the request.
+    Unauthorized = 11,
 }
 
 /// The table of exit codes in `stead --help`.
@@ -38,13 +40,15 @@ Exit codes:
   7  outcome unknown; repeat the call with the same key to learn it
   8  the entity's code failed; nothing was recorded
   9  the build failed
- 10  the new version would break callers or replay; nothing was deployed";
+ 10  the new version would break callers or replay; nothing was deployed
+ 11  the token is missing, invalid, or doesn't allow the request";
 
 impl ExitCode {
     /// The name in JSON errors.
     pub fn name(self) -> &'static str {
         match self {
             Self::Incompatible => "incompatible",
+            Self::Unauthorized => "unauthorized",
             Self::Failed => "failed",
             Self::Usage => "usage",
             Self::Rejected => "rejected",

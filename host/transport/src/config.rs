@@ -9,12 +9,7 @@ use crate::{Channel, ConnectionSecurity, PerChannel, PlainTcp, StartError, frame
 /// The oldest protocol version that this release supports.
 pub const PROTOCOL_VERSION_MIN: u16 = 1;
 /// The newest protocol version that this release supports.
-///
-/// | version | change |
-/// |---|---|
-/// | 1 | the first version |
-/// | 2 | the same protocol; allows tests of a rolling upgrade before the first release |
-pub const PROTOCOL_VERSION_MAX: u16 = 2;
+pub const PROTOCOL_VERSION_MAX: u16 = 1;
 
 /// A range of protocol versions. A release supports its own version and that of the release
 /// before, so that a cluster can be upgraded node by node.

@@ -151,8 +151,6 @@ pub enum RefusalReason {
     Stopping,
     /// The client has restarted or reconnected since.
     Superseded,
-    /// The client's authenticated node id differs from the one that it claims.
-    NotAuthenticated,
     /// The server doesn't know the channel.
     UnknownChannel,
     /// A reason of a later version; see the message.
@@ -170,7 +168,6 @@ impl RefusalReason {
             Self::TooManyConnections => 5,
             Self::Stopping => 6,
             Self::Superseded => 7,
-            Self::NotAuthenticated => 8,
             Self::UnknownChannel => 9,
             Self::Unknown(code) => code,
         }
@@ -185,7 +182,6 @@ impl RefusalReason {
             Self::TooManyConnections,
             Self::Stopping,
             Self::Superseded,
-            Self::NotAuthenticated,
             Self::UnknownChannel,
         ];
         known.into_iter().find(|reason| reason.code() == code).unwrap_or(Self::Unknown(code))

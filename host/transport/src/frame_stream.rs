@@ -81,7 +81,11 @@ impl<'a> FrameReader<'a> {
             if self.buffer.capacity() - self.buffer.len() < space.min(READ_BYTES / 4) {
                 self.buffer.reserve(space);
             }
-            let count = self.read.read_buf(&mut self.buffer).await?;
+            let count = match self.read.read_buf(&mut self.buffer).await {
+                // A process that has ended sends no `close_notify` of TLS. The frames show whether something is missing.
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => 0,
+                count => count?,
+            };
             self.meter.add_received(count);
             self.read_in_turn += count;
             if count == 0 {

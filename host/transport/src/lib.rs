@@ -48,6 +48,7 @@ mod security;
 mod server;
 mod shared;
 mod sync;
+mod tls;
 mod transport;
 mod window;
 
@@ -62,4 +63,5 @@ pub use error::{CallError, NoResponseReason, SetPeerError, StartError};
 pub use events::{PeerEvent, PeerEvents};
 pub use handler::{PeerInfo, RequestHandler, Responder};
 pub use security::{ByteStream, ConnectionSecurity, PlainTcp, ReadHalf, StreamFuture, WriteHalf};
+pub use tls::MutualTls;
 pub use transport::Transport;

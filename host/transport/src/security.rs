@@ -1,13 +1,7 @@
-//! The extension point for TLS.
-//!
-//! [`ConnectionSecurity`] turns a TCP connection into a [`ByteStream`] before the first byte
-//! of the handshake. A TLS implementation wraps the socket and returns the encrypted halves.
-//! It also returns the node that the peer's certificate proves, and the handshake refuses a
-//! peer that claims another id.
+//! Turns a TCP connection into a [`ByteStream`] before the first byte of the handshake.
 
-use std::{future::Future, io, net::SocketAddr, pin::Pin};
+use std::{future::Future, io, pin::Pin};
 
-use stead_model::NodeId;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -24,8 +18,6 @@ pub struct ByteStream {
     pub read: ReadHalf,
     /// The writable half.
     pub write: WriteHalf,
-    /// The peer's authenticated node id; `None` without authentication.
-    pub authenticated: Option<NodeId>,
 }
 
 /// The result of [`ConnectionSecurity`]. Dropping it closes the connection.
@@ -33,32 +25,31 @@ pub type StreamFuture<'a> = Pin<Box<dyn Future<Output = io::Result<ByteStream>> 
 
 /// Secures TCP connections. The transport limits how long that may take.
 pub trait ConnectionSecurity: Send + Sync + 'static {
-    /// Secures a connection that this node opened to `peer`.
-    fn connect(&self, stream: TcpStream, peer: NodeId) -> StreamFuture<'_>;
+    /// Secures a connection that this node opened.
+    fn connect(&self, stream: TcpStream) -> StreamFuture<'_>;
 
     /// Secures a connection that this node accepted.
-    fn accept(&self, stream: TcpStream, from: SocketAddr) -> StreamFuture<'_>;
+    fn accept(&self, stream: TcpStream) -> StreamFuture<'_>;
 }
 
-/// Plain TCP, for trusted networks.
+/// Plain TCP, for nodes on one machine.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct PlainTcp;
 
 impl PlainTcp {
     fn split(stream: TcpStream) -> StreamFuture<'static> {
         let (read, write) = stream.into_split();
-        let stream =
-            ByteStream { read: Box::new(read), write: Box::new(write), authenticated: None };
+        let stream = ByteStream { read: Box::new(read), write: Box::new(write) };
         Box::pin(std::future::ready(Ok(stream)))
     }
 }
 
 impl ConnectionSecurity for PlainTcp {
-    fn connect(&self, stream: TcpStream, _peer: NodeId) -> StreamFuture<'_> {
+    fn connect(&self, stream: TcpStream) -> StreamFuture<'_> {
         Self::split(stream)
     }
 
-    fn accept(&self, stream: TcpStream, _from: SocketAddr) -> StreamFuture<'_> {
+    fn accept(&self, stream: TcpStream) -> StreamFuture<'_> {
         Self::split(stream)
     }
 }

@@ -15,7 +15,7 @@ use std::{
 };
 
 use stead_api::{ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus};
-use stead_model::{Address, SequenceNumber, ViewName};
+use stead_model::{Address, EntityType, SequenceNumber, ViewName};
 use tokio::{
     sync::{Notify, Semaphore, watch},
     task::JoinHandle,
@@ -155,6 +155,24 @@ impl Views {
                 () = self.changed.notified() => {}
             }
         }
+    }
+
+    /// The types whose events the copies of a view apply.
+    ///
+    /// # Errors
+    /// If the view is unknown.
+    pub fn sources(&self, name: &ViewName) -> Result<Vec<EntityType>, ViewError> {
+        let views = self.lock();
+        let unknown = || ViewError::UnknownView {
+            name: name.clone(),
+            known: views.keys().map(ToString::to_string).collect(),
+        };
+        let Copies { serving, next, .. } = views.get(name).ok_or_else(unknown)?;
+        Ok(serving
+            .iter()
+            .chain(next)
+            .flat_map(|copy| copy.definition.handlers.keys().cloned())
+            .collect())
     }
 
     /// Starts and replaces copies, and deletes the files of those that are not queried any more. Blocks.

@@ -41,7 +41,7 @@ static void stamp(const Probe *, stead_context *ctx, const stead_none *) {
 static void inspect(const Probe *, stead_context *ctx, const stead_none *) {
     assert(strcmp(stead_random_uuid(), stead_random_uuid()) != 0);
     stead_sender sender = stead_command_sender();
-    STEAD_REPLY(ctx, stead_string, stead_format("%s/%s %" PRIu64 " %s:%s", stead_entity_type(), stead_id(ctx), stead_now_ms(), sender.kind, sender.name));
+    STEAD_REPLY(ctx, stead_string, stead_format("%s/%s %" PRIu64 " %s:%s%s %s", stead_entity_type(), stead_id(ctx), stead_now_ms(), sender.kind, sender.name, stead_subject(), stead_claims()));
 }
 
 static void notify(const Probe *, stead_context *ctx, const stead_none *) {

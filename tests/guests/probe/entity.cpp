@@ -50,7 +50,7 @@ struct Probe {
 
     std::string inspect(Context &ctx) const {
         assert(ctx.random_uuid() != ctx.random_uuid());
-        return ctx.entity_type() + "/" + ctx.id() + " " + std::to_string(ctx.now_ms()) + " " + ctx.sender().kind + ":" + ctx.sender().name;
+        return ctx.entity_type() + "/" + ctx.id() + " " + std::to_string(ctx.now_ms()) + " " + ctx.sender().kind + ":" + ctx.sender().name + ctx.subject() + " " + ctx.claims().text;
     }
 
     void notify(Context &ctx) const {

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -75,7 +76,9 @@ func (Probe) inspect(ctx *stead.Context, _ stead.None) (string, error) {
 	if ctx.RandomUUID() == ctx.RandomUUID() {
 		panic("not random")
 	}
-	return fmt.Sprintf("%s/%s %d %s:%s", ctx.EntityType(), ctx.ID, ctx.Now().UnixMilli(), ctx.Sender().Kind, ctx.Sender().Name), nil
+	var claims json.RawMessage
+	err := ctx.Claims(&claims)
+	return fmt.Sprintf("%s/%s %d %s:%s%s %s", ctx.EntityType(), ctx.ID, ctx.Now().UnixMilli(), ctx.Sender().Kind, ctx.Sender().Name, ctx.Subject(), claims), err
 }
 
 func (Probe) notify(ctx *stead.Context, none stead.None) (stead.None, error) {

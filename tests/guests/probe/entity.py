@@ -1,6 +1,7 @@
 """The entity of src/lib.rs in Python."""
 
 import logging
+import json
 import time
 from dataclasses import dataclass, field
 from typing import Annotated
@@ -61,7 +62,8 @@ class Probe:
     @command
     def inspect(self, ctx: Context) -> str:
         assert ctx.random_uuid() != ctx.random_uuid()
-        return f"{ctx.entity_type}/{ctx.id} {ctx.now_ms} {ctx.sender.kind}:{ctx.sender.name}"
+        claims = json.dumps(ctx.claims, separators=(",", ":"))
+        return f"{ctx.entity_type}/{ctx.id} {ctx.now_ms} {ctx.sender.kind}:{ctx.sender.name}{ctx.subject or ''} {claims}"
 
     @command
     def notify(self, ctx: Context):

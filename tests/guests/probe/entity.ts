@@ -37,7 +37,7 @@ export default entity({ state: Probe, initial: () => ({ total: 0, notes: [] }) }
   })
   .command('inspect', { reply: z.string() }, (_, __, ctx) => {
     if (ctx.randomUuid() === ctx.randomUuid() || Math.random() === Math.random()) throw new Error('not random');
-    return `${ctx.entityType}/${ctx.id} ${ctx.nowMs} ${ctx.sender.kind}:${ctx.sender.name}`;
+    return `${ctx.entityType}/${ctx.id} ${ctx.nowMs} ${ctx.sender.kind}:${ctx.sender.name}${ctx.subject ?? ''} ${JSON.stringify(ctx.claims)}`;
   })
   .command('notify', {}, (_, __, ctx) => {
     ctx.send({ to: 'probe/2', command: 'add', body: { amount: 1 }, respondWith: 'answered', context: 'first' });

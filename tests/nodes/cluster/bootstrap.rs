@@ -6,11 +6,10 @@ use std::{
     time::Duration,
 };
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use stead_tests::{
     cluster_status::alive,
     node::{Node, free_port},
-    recorder,
 };
 
 /// The time in which nodes would have formed a cluster if they had been allowed to.
@@ -67,12 +66,12 @@ async fn joining_nodes_wait_for_a_bootstrapped_cluster() {
     for node in &waiting {
         let logs_reason = async || {
             let log = node.log_text();
-            log.contains("cluster.bootstrap=join") && log.contains("unknown.invalid:1")
+            log.contains("stead cluster create") && log.contains("unknown.invalid:1")
         };
         node.wait_until("the log has the reason for waiting", logs_reason).await;
         assert!(!node.is_ready().await, "{}", node.log_tail());
     }
-    // The founder expects one node but finds three, and the joining nodes don't vote.
+    // The founder expects one node but finds three, and the others expect two.
     let node = founder.spawn(&seeds, &[("STEAD_CLUSTER_EXPECTED_NODES", "1")]);
     tokio::time::sleep(IDLE_PERIOD).await;
     assert!(!node.is_ready().await);
@@ -137,40 +136,4 @@ async fn majority_bootstraps_only_after_the_grace_period() {
     assert_eq!(state["accepted"][1]["id"], cluster.as_str(), "{state}");
     let third = members[2].spawn(&seeds, &[three]).wait_ready().await;
     assert_eq!(cluster_id(&third).await, cluster);
-}
-
-/// Replaces nodes that speak only the oldest protocol version by nodes that speak all.
-#[tokio::test(flavor = "multi_thread")]
-async fn rolling_upgrade_keeps_serving() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let members = ["a", "b", "c"].map(|name| Member::new(directory.path(), name));
-    let seeds = seeds(&members);
-    let three = ("STEAD_CLUSTER_EXPECTED_NODES", "3");
-    let old = [three, ("TEST_STEAD_PROTOCOL_MAX", "1")];
-    let started = members.iter().map(|member| member.spawn(&seeds, &old).wait_ready());
-    let mut nodes = futures::future::join_all(started).await;
-    recorder::deploy(&nodes[0], json!({})).await;
-    let entities = recorder::entities("", 4);
-    let mut recorded = 0;
-    for upgraded in 0..=members.len() {
-        for node in &nodes {
-            for entity in &entities {
-                let body = json!({"serial": recorded.to_string()});
-                let response = node.call(entity, "record", &body).await;
-                assert_eq!(response.status, 200, "{}\n{}", response.text(), node.log_tail());
-                recorded += 1;
-            }
-        }
-        let Some(member) = members.get(upgraded) else { break };
-        let mut node = nodes.remove(upgraded);
-        assert!(node.stop().success(), "{}", node.log_tail());
-        let node = member.spawn(&seeds, &[three]).wait_ready().await;
-        node.wait_until("all nodes are alive", async || count_alive(&node).await == 3).await;
-        nodes.insert(upgraded, node);
-    }
-    let mut events = 0;
-    for entity in &entities {
-        events += nodes[2].events(entity).await.len();
-    }
-    assert_eq!(events, recorded);
 }

@@ -30,7 +30,8 @@ impl Follower {
         let mut stream = TcpStream::connect(node.ingress).await.expect("the node accepts");
         // In HTTP 1.0, the body is not divided into chunks.
         let path = format!("/events/recorder{query}");
-        let request = format!("GET {path} HTTP/1.0\r\nhost: a\r\nlast-event-id: {last_id}\r\n\r\n");
+        let request =
+            format!("GET {path} HTTP/1.0\r\nhost: localhost\r\nlast-event-id: {last_id}\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("sent");
         let (unparsed, events, last_id) = (String::new(), Vec::new(), last_id.to_owned());
         let mut follower = Self { stream, unparsed, events, last_id };

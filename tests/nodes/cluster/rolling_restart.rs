@@ -1,53 +1,22 @@
 //! Planned changes of nodes: rolling restarts, and growth from one node.
 
-use std::time::Duration;
-
 use serde_json::json;
-use stead_tests::{
-    cluster::Cluster,
-    environment,
-    load::{Load, LoadOptions, OnFailure, Servers},
-    recorder,
-};
+use stead_tests::{cluster::Cluster, environment, recorder};
+
+use crate::operations::rollout::restart_under_load;
 
 const CALLERS: usize = 32;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_restart_fails_no_request() {
     let rounds = environment::number("STEAD_CLUSTER_ROUNDS", 1);
-    let mut random = environment::random("rolling restart");
+
     let directory = tempfile::tempdir().expect("a directory");
     let mut cluster = Cluster::start(directory.path(), 3, &[("STEAD_NODE_PARTITIONS", "16")]).await;
     recorder::deploy(cluster.node(0), json!({})).await;
-    let (mut acknowledged, mut failures) = (0, Vec::new());
-    for (round, index) in (0..rounds).flat_map(|round| (0..3).map(move |index| (round, index))) {
-        let servers = Servers::new(cluster.ingresses_without(index));
-        let options = LoadOptions {
-            callers: CALLERS,
-            entities: recorder::entities(&format!("{round}-{index}-"), 7 * CALLERS),
-            one_entity_each: false,
-            on_failure: OnFailure::Continue,
-            pause: Duration::ZERO,
-        };
-        let load = Load::start(&servers, options, &mut random);
-        tokio::time::sleep(Duration::from_millis(500)).await;
-        cluster.stop(index);
-        cluster.restart(index).await;
-        cluster.wait_stable().await;
-        let observed = load.finish().await;
-        let verdict = recorder::check(cluster.node(index), &observed.history).await;
-        println!("round {round}, node {index} restarted: {verdict}");
-        assert!(verdict.acknowledged > 500, "too few commands");
-        assert_eq!(verdict.violations, Vec::<String>::new());
-        acknowledged += verdict.acknowledged;
-        failures.extend(observed.failures);
+    for index in (0..rounds).flat_map(|_| 0..3) {
+        restart_under_load(&mut cluster, index, CALLERS).await;
     }
-    println!(
-        "{rounds} rolling restarts, {CALLERS} callers: {acknowledged} commands acknowledged, {} \
-         failed",
-        failures.len()
-    );
-    assert_eq!(failures, []);
 }
 
 #[tokio::test(flavor = "multi_thread")]

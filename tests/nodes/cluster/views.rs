@@ -35,7 +35,8 @@ async fn wait_for_balances(cluster: &Cluster, expected: &[(&str, u64)]) {
 
 async fn follow_richest(node: &Node) -> TcpStream {
     let mut stream = TcpStream::connect(node.ingress).await.expect("the node accepts");
-    let request = format!("GET {RICHEST} HTTP/1.1\r\nhost: a\r\naccept: text/event-stream\r\n\r\n");
+    let request =
+        format!("GET {RICHEST} HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n");
     stream.write_all(request.as_bytes()).await.expect("sent");
     stream
 }

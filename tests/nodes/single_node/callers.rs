@@ -86,3 +86,8 @@ async fn typed_client_in_rust_works() {
     )
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn callers_need_valid_tokens_and_own_their_keys() {
+    check("stead deploy $REPOSITORY/samples/account/balances.sql; python $CALLERS/tokens.py").await;
+}

@@ -142,7 +142,7 @@ async fn large_body_is_refused_with_and_without_a_length() {
     let node = fixture.start(&[("STEAD_REQUESTS_BODY_SIZE_MAX", "64KiB")]).await;
     recorder::deploy(&node, json!({})).await;
     let large = json!({"serial": "x".repeat(70_000)}).to_string();
-    let head = "POST /entities/recorder/a/record HTTP/1.1\r\nhost: x\r\n\
+    let head = "POST /entities/recorder/a/record HTTP/1.1\r\nhost: localhost\r\n\
                 content-type: application/json\r\n";
     let length = format!("content-length: {}\r\n\r\n", large.len());
     let response = send_raw(node.ingress, &[head, &length, &large]).await;
@@ -152,7 +152,7 @@ async fn large_body_is_refused_with_and_without_a_length() {
     ok_json(&node.call("recorder/a", "record", &fits).await);
 
     // Chunked encoding announces no length.
-    let head = "POST /entities/recorder/b/record HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\
+    let head = "POST /entities/recorder/b/record HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\
                 content-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n";
     let chunk = format!("2000\r\n{}\r\n", "y".repeat(0x2000));
     let chunks = [vec![head], vec![chunk.as_str(); 9], vec!["0\r\n\r\n"]].concat();

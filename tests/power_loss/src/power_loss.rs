@@ -170,6 +170,7 @@ async fn record(node: &Cluster, command: &Command) -> Result<Acknowledgement, Fa
         trace: None,
         is_deferred: false,
         is_event: false,
+        principal: None,
     };
     match node.command(command, Instant::now() + Duration::from_secs(2)).await {
         Ok(reply) => Ok(Acknowledgement { sequence: reply.sequence.get(), reply: reply.body }),

@@ -423,7 +423,8 @@ async fn call(node: &Node, operation: Operation, timeout: Duration) -> Response 
     let Operation { address, name, body, request_id, is_sent_once: is_first_attempt, .. } =
         operation;
     let Some(request_id) = request_id else {
-        let query = Query { address, name: QUERY.into(), body: Default::default() };
+        let query =
+            Query { address, name: QUERY.into(), body: Default::default(), principal: None };
         return Ok(OperationResult::State(text(node.core.query(query, deadline).await?)));
     };
     let body = body.into();
@@ -438,6 +439,7 @@ async fn call(node: &Node, operation: Operation, timeout: Duration) -> Response 
         trace: None,
         is_deferred: false,
         is_event: false,
+        principal: None,
     };
     let reply = node.core.command(command, deadline).await?;
     Ok(match is_recorded {

@@ -48,6 +48,7 @@ fn call(
         trace: None,
         is_deferred: false,
         is_event: false,
+        principal: None,
     };
     let (sender, mut response) = oneshot::channel();
     let machine = world.machines.get(via).expect("a machine");

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use stead_model::{
-    Address, Command, Description, Event, Manifest, Operation, Outcome, Rejection, Retention,
-    SnapshotPolicy, Subscription, TypeVersion,
+    Address, Command, Description, Event, Manifest, Operation, Outcome, Query, Rejection,
+    Retention, SnapshotPolicy, Subscription, TypeVersion,
 };
 use stead_node::INJECTED_PANIC;
 use stead_partition::{Deployment, GuestFault, Guests};
@@ -136,9 +136,7 @@ impl Guests for NativeGuests {
         &mut self,
         instance: &mut Instance,
         entity: &mut u32,
-        _: &Address,
-        _: &str,
-        _: &[u8],
+        _: &Query,
     ) -> Result<Result<Vec<u8>, Rejection>, GuestFault> {
         Ok(Ok(instance.entity(*entity)?.to_text().into_bytes()))
     }

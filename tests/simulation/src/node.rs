@@ -237,6 +237,7 @@ impl RunningNode {
         let removed = NodeBlocklist::default();
         let liveness = LivenessTable::new(consensus.node_id(), node_clock.clone(), removed.clone());
         let core = Core::new(CoreOptions {
+            level_max: stead_model::FormatLevel::LATEST,
             consensus: consensus.clone(),
             count,
             partitions: partitions.clone(),

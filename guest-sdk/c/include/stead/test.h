@@ -24,6 +24,8 @@ stead_test_outcome stead_when(const char *name, const char *body);
 // A test can set these.
 extern uint64_t stead_test_now_ms;
 extern stead_sender stead_test_sender;
+extern const char *stead_test_subject;
+extern stead_json stead_test_claims;
 
 // Ends the program unless two texts are equal.
 #define STEAD_EXPECT(found, expected) stead_expect(found, expected, __FILE__, __LINE__)

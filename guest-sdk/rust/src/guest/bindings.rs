@@ -266,6 +266,83 @@ pub mod stead {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
+            /// The claim `sub` of the client's verified token, in a command or query. Empty if the type's
+            /// manifest has no `authentication`, if the sender is no client, and while events are applied.
+            #[allow(async_fn_in_trait)]
+            pub fn caller_subject() -> _rt::String {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:entity/host@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "caller-subject"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = *ptr0.add(0).cast::<*mut u8>();
+                    let l3 = *ptr0
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len4 = l3;
+                    let bytes4 = _rt::Vec::from_raw_parts(l2.cast(), len4, len4);
+                    let result5 = _rt::string_lift(bytes4);
+                    result5
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// All claims of that token as a JSON object. `{}` whenever `caller-subject` is empty.
+            #[allow(async_fn_in_trait)]
+            pub fn caller_claims() -> _rt::String {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:entity/host@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "caller-claims"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = *ptr0.add(0).cast::<*mut u8>();
+                    let l3 = *ptr0
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len4 = l3;
+                    let bytes4 = _rt::Vec::from_raw_parts(l2.cast(), len4, len4);
+                    let result5 = _rt::string_lift(bytes4);
+                    result5
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
             /// Writes a line to the node's log. The host adds the entity's type and id, and truncates
             /// lines that exceed its limit (8 KiB by default).
             #[allow(async_fn_in_trait)]
@@ -2600,43 +2677,43 @@ macro_rules! __export_entity_type_impl {
         () = { #[rustfmt::skip] #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.61.1:stead:entity@0.1.0:entity-type:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 1503] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 1540] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xdd\x0a\x01A\x02\x01\
-A\x0b\x01B\x13\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05leve\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x82\x0b\x01A\x02\x01\
+A\x0b\x01B\x15\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05leve\
 l\x03\0\0\x01q\x04\x06client\0\0\x06entity\x01s\0\x05timer\x01s\0\x08response\0\0\
 \x04\0\x06sender\x03\0\x02\x01@\0\0w\x04\0\x03now\x01\x04\x01p}\x01@\x01\x06leng\
 thy\0\x05\x04\0\x06random\x01\x06\x01@\0\0s\x04\0\x0bentity-type\x01\x07\x01@\0\0\
-\x03\x04\0\x0ecommand-sender\x01\x08\x01@\x02\x05level\x01\x07messages\x01\0\x04\
-\0\x03log\x01\x09\x01@\0\x01\0\x04\0\x0bbegin-apply\x01\x0a\x01@\x01\x07messages\
-\x01\0\x04\0\x05abort\x01\x0b\x03\0\x17stead:entity/host@0.1.0\x05\0\x01B\x1a\x01\
-p}\x01r\x02\x04names\x04body\0\x04\0\x07request\x03\0\x01\x01r\x02\x04names\x04b\
-ody\0\x04\0\x05event\x03\0\x03\x01r\x02\x04kinds\x04body\0\x04\0\x06effect\x03\0\
-\x05\x01m\x03\x09continues\x16deleted-keeping-events\x16deleted-purging-events\x04\
-\0\x09lifecycle\x03\0\x07\x01p\x04\x01p\x06\x01r\x04\x06events\x09\x05reply\0\x09\
-lifecycle\x08\x07effects\x0a\x04\0\x07outcome\x03\0\x0b\x01k\0\x01r\x04\x06statu\
-s{\x04codes\x07messages\x07details\x0d\x04\0\x09rejection\x03\0\x0e\x01ks\x01r\x06\
-\x04names\x07summarys\x0crequest-types\x0erequest-schema\x10\x0areply-types\x0cr\
-eply-schema\x10\x04\0\x09operation\x03\0\x11\x01r\x04\x04names\x07summarys\x0cco\
-ntent-types\x06schema\x10\x04\0\x0aevent-kind\x03\0\x13\x01p\x12\x01p\x14\x01ps\x01\
-r\x07\x07summarys\x03sdks\x08commands\x15\x07queries\x15\x06events\x16\x07effect\
-s\x17\x0cstate-schema\x10\x04\0\x0bdescription\x03\0\x18\x03\0\x18stead:entity/t\
-ypes@0.1.0\x05\x01\x02\x03\0\x01\x07request\x02\x03\0\x01\x05event\x02\x03\0\x01\
-\x07outcome\x02\x03\0\x01\x09rejection\x02\x03\0\x01\x0bdescription\x01B!\x02\x03\
-\x02\x01\x02\x04\0\x07request\x03\0\0\x02\x03\x02\x01\x03\x04\0\x05event\x03\0\x02\
-\x02\x03\x02\x01\x04\x04\0\x07outcome\x03\0\x04\x02\x03\x02\x01\x05\x04\0\x09rej\
-ection\x03\0\x06\x02\x03\x02\x01\x06\x04\0\x0bdescription\x03\0\x08\x04\0\x06ent\
-ity\x03\x01\x01i\x0a\x01@\x01\x02ids\0\x0b\x04\0\x13[constructor]entity\x01\x0c\x01\
-p}\x01j\x01\x0b\x01s\x01@\x02\x02ids\x08snapshot\x0d\0\x0e\x04\0\x16[static]enti\
-ty.restore\x01\x0f\x01h\x0a\x01j\x01\x05\x01\x07\x01@\x02\x04self\x10\x07command\
-\x01\0\x11\x04\0\x15[method]entity.handle\x01\x12\x01p\x03\x01j\0\x01s\x01@\x02\x04\
-self\x10\x06events\x13\0\x14\x04\0\x14[method]entity.apply\x01\x15\x01@\x01\x04s\
-elf\x10\0\x0d\x04\0\x17[method]entity.snapshot\x01\x16\x01j\x01\x0d\x01\x07\x01@\
-\x02\x04self\x10\x05query\x01\0\x17\x04\0\x14[method]entity.query\x01\x18\x01@\0\
-\0\x09\x04\0\x08describe\x01\x19\x04\0\x18stead:entity/guest@0.1.0\x05\x07\x04\0\
-\x1estead:entity/entity-type@0.1.0\x04\0\x0b\x11\x01\0\x0bentity-type\x03\0\0\0G\
-\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.258.3\x10wit-bindgen\
--rust\x060.61.1";
+\x03\x04\0\x0ecommand-sender\x01\x08\x04\0\x0ecaller-subject\x01\x07\x04\0\x0dca\
+ller-claims\x01\x07\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x03log\x01\x09\
+\x01@\0\x01\0\x04\0\x0bbegin-apply\x01\x0a\x01@\x01\x07messages\x01\0\x04\0\x05a\
+bort\x01\x0b\x03\0\x17stead:entity/host@0.1.0\x05\0\x01B\x1a\x01p}\x01r\x02\x04n\
+ames\x04body\0\x04\0\x07request\x03\0\x01\x01r\x02\x04names\x04body\0\x04\0\x05e\
+vent\x03\0\x03\x01r\x02\x04kinds\x04body\0\x04\0\x06effect\x03\0\x05\x01m\x03\x09\
+continues\x16deleted-keeping-events\x16deleted-purging-events\x04\0\x09lifecycle\
+\x03\0\x07\x01p\x04\x01p\x06\x01r\x04\x06events\x09\x05reply\0\x09lifecycle\x08\x07\
+effects\x0a\x04\0\x07outcome\x03\0\x0b\x01k\0\x01r\x04\x06status{\x04codes\x07me\
+ssages\x07details\x0d\x04\0\x09rejection\x03\0\x0e\x01ks\x01r\x06\x04names\x07su\
+mmarys\x0crequest-types\x0erequest-schema\x10\x0areply-types\x0creply-schema\x10\
+\x04\0\x09operation\x03\0\x11\x01r\x04\x04names\x07summarys\x0ccontent-types\x06\
+schema\x10\x04\0\x0aevent-kind\x03\0\x13\x01p\x12\x01p\x14\x01ps\x01r\x07\x07sum\
+marys\x03sdks\x08commands\x15\x07queries\x15\x06events\x16\x07effects\x17\x0csta\
+te-schema\x10\x04\0\x0bdescription\x03\0\x18\x03\0\x18stead:entity/types@0.1.0\x05\
+\x01\x02\x03\0\x01\x07request\x02\x03\0\x01\x05event\x02\x03\0\x01\x07outcome\x02\
+\x03\0\x01\x09rejection\x02\x03\0\x01\x0bdescription\x01B!\x02\x03\x02\x01\x02\x04\
+\0\x07request\x03\0\0\x02\x03\x02\x01\x03\x04\0\x05event\x03\0\x02\x02\x03\x02\x01\
+\x04\x04\0\x07outcome\x03\0\x04\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x06\
+\x02\x03\x02\x01\x06\x04\0\x0bdescription\x03\0\x08\x04\0\x06entity\x03\x01\x01i\
+\x0a\x01@\x01\x02ids\0\x0b\x04\0\x13[constructor]entity\x01\x0c\x01p}\x01j\x01\x0b\
+\x01s\x01@\x02\x02ids\x08snapshot\x0d\0\x0e\x04\0\x16[static]entity.restore\x01\x0f\
+\x01h\x0a\x01j\x01\x05\x01\x07\x01@\x02\x04self\x10\x07command\x01\0\x11\x04\0\x15\
+[method]entity.handle\x01\x12\x01p\x03\x01j\0\x01s\x01@\x02\x04self\x10\x06event\
+s\x13\0\x14\x04\0\x14[method]entity.apply\x01\x15\x01@\x01\x04self\x10\0\x0d\x04\
+\0\x17[method]entity.snapshot\x01\x16\x01j\x01\x0d\x01\x07\x01@\x02\x04self\x10\x05\
+query\x01\0\x17\x04\0\x14[method]entity.query\x01\x18\x01@\0\0\x09\x04\0\x08desc\
+ribe\x01\x19\x04\0\x18stead:entity/guest@0.1.0\x05\x07\x04\0\x1estead:entity/ent\
+ity-type@0.1.0\x04\0\x0b\x11\x01\0\x0bentity-type\x03\0\0\0G\x09producers\x01\x0c\
+processed-by\x02\x0dwit-component\x070.258.3\x10wit-bindgen-rust\x060.61.1";
         };
     };
 }
@@ -2649,30 +2726,30 @@ pub use __export_entity_type_impl as export_component;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1062] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x84\x07\x01A\x02\x01\
-A\x04\x01B\x13\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05leve\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1099] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xa9\x07\x01A\x02\x01\
+A\x04\x01B\x15\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05leve\
 l\x03\0\0\x01q\x04\x06client\0\0\x06entity\x01s\0\x05timer\x01s\0\x08response\0\0\
 \x04\0\x06sender\x03\0\x02\x01@\0\0w\x04\0\x03now\x01\x04\x01p}\x01@\x01\x06leng\
 thy\0\x05\x04\0\x06random\x01\x06\x01@\0\0s\x04\0\x0bentity-type\x01\x07\x01@\0\0\
-\x03\x04\0\x0ecommand-sender\x01\x08\x01@\x02\x05level\x01\x07messages\x01\0\x04\
-\0\x03log\x01\x09\x01@\0\x01\0\x04\0\x0bbegin-apply\x01\x0a\x01@\x01\x07messages\
-\x01\0\x04\0\x05abort\x01\x0b\x03\0\x17stead:entity/host@0.1.0\x05\0\x01B\x1a\x01\
-p}\x01r\x02\x04names\x04body\0\x04\0\x07request\x03\0\x01\x01r\x02\x04names\x04b\
-ody\0\x04\0\x05event\x03\0\x03\x01r\x02\x04kinds\x04body\0\x04\0\x06effect\x03\0\
-\x05\x01m\x03\x09continues\x16deleted-keeping-events\x16deleted-purging-events\x04\
-\0\x09lifecycle\x03\0\x07\x01p\x04\x01p\x06\x01r\x04\x06events\x09\x05reply\0\x09\
-lifecycle\x08\x07effects\x0a\x04\0\x07outcome\x03\0\x0b\x01k\0\x01r\x04\x06statu\
-s{\x04codes\x07messages\x07details\x0d\x04\0\x09rejection\x03\0\x0e\x01ks\x01r\x06\
-\x04names\x07summarys\x0crequest-types\x0erequest-schema\x10\x0areply-types\x0cr\
-eply-schema\x10\x04\0\x09operation\x03\0\x11\x01r\x04\x04names\x07summarys\x0cco\
-ntent-types\x06schema\x10\x04\0\x0aevent-kind\x03\0\x13\x01p\x12\x01p\x14\x01ps\x01\
-r\x07\x07summarys\x03sdks\x08commands\x15\x07queries\x15\x06events\x16\x07effect\
-s\x17\x0cstate-schema\x10\x04\0\x0bdescription\x03\0\x18\x03\0\x18stead:entity/t\
-ypes@0.1.0\x05\x01\x04\0>stead:entity/entity-type-with-all-of-its-exports-remove\
-d@0.1.0\x04\0\x0b1\x01\0+entity-type-with-all-of-its-exports-removed\x03\0\0\0G\x09\
-producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.258.3\x10wit-bindgen-rus\
-t\x060.61.1";
+\x03\x04\0\x0ecommand-sender\x01\x08\x04\0\x0ecaller-subject\x01\x07\x04\0\x0dca\
+ller-claims\x01\x07\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x03log\x01\x09\
+\x01@\0\x01\0\x04\0\x0bbegin-apply\x01\x0a\x01@\x01\x07messages\x01\0\x04\0\x05a\
+bort\x01\x0b\x03\0\x17stead:entity/host@0.1.0\x05\0\x01B\x1a\x01p}\x01r\x02\x04n\
+ames\x04body\0\x04\0\x07request\x03\0\x01\x01r\x02\x04names\x04body\0\x04\0\x05e\
+vent\x03\0\x03\x01r\x02\x04kinds\x04body\0\x04\0\x06effect\x03\0\x05\x01m\x03\x09\
+continues\x16deleted-keeping-events\x16deleted-purging-events\x04\0\x09lifecycle\
+\x03\0\x07\x01p\x04\x01p\x06\x01r\x04\x06events\x09\x05reply\0\x09lifecycle\x08\x07\
+effects\x0a\x04\0\x07outcome\x03\0\x0b\x01k\0\x01r\x04\x06status{\x04codes\x07me\
+ssages\x07details\x0d\x04\0\x09rejection\x03\0\x0e\x01ks\x01r\x06\x04names\x07su\
+mmarys\x0crequest-types\x0erequest-schema\x10\x0areply-types\x0creply-schema\x10\
+\x04\0\x09operation\x03\0\x11\x01r\x04\x04names\x07summarys\x0ccontent-types\x06\
+schema\x10\x04\0\x0aevent-kind\x03\0\x13\x01p\x12\x01p\x14\x01ps\x01r\x07\x07sum\
+marys\x03sdks\x08commands\x15\x07queries\x15\x06events\x16\x07effects\x17\x0csta\
+te-schema\x10\x04\0\x0bdescription\x03\0\x18\x03\0\x18stead:entity/types@0.1.0\x05\
+\x01\x04\0>stead:entity/entity-type-with-all-of-its-exports-removed@0.1.0\x04\0\x0b\
+1\x01\0+entity-type-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0c\
+processed-by\x02\x0dwit-component\x070.258.3\x10wit-bindgen-rust\x060.61.1";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

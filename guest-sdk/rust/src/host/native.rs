@@ -15,6 +15,7 @@ pub(crate) struct Environment {
     pub(crate) random_state: u64,
     pub(crate) entity_type: String,
     pub(crate) sender: Sender,
+    pub(crate) claims: serde_json::Value,
     /// Whether events are being applied. Time and randomness are refused then.
     pub(crate) is_applying: bool,
 }
@@ -27,6 +28,7 @@ impl Default for Environment {
             random_state: 0,
             entity_type: "test".into(),
             sender: Sender::Client,
+            claims: serde_json::json!({}),
             is_applying: false,
         }
     }
@@ -72,6 +74,16 @@ pub(crate) fn entity_type() -> String {
 
 pub(crate) fn sender() -> Sender {
     with_environment("the sender", |environment| environment.sender.clone())
+}
+
+pub(crate) fn subject() -> Option<String> {
+    with_environment("the caller", |environment| {
+        Some(environment.claims.get("sub")?.as_str()?.into())
+    })
+}
+
+pub(crate) fn claims() -> String {
+    with_environment("the caller", |environment| environment.claims.to_string())
 }
 
 pub(crate) fn log(level: Level, message: &str) {

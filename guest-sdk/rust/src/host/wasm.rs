@@ -39,3 +39,11 @@ pub(crate) fn log(level: Level, message: &str) {
     };
     host::log(level, message);
 }
+
+pub(crate) fn subject() -> Option<String> {
+    Some(host::caller_subject()).filter(|subject| !subject.is_empty())
+}
+
+pub(crate) fn claims() -> String {
+    host::caller_claims()
+}

@@ -106,7 +106,7 @@ fn empty_majority_joins_a_node_with_data_within_grace_period() {
 }
 
 #[test]
-fn nodes_that_may_not_create_only_join() {
+fn nodes_that_may_not_create_never_propose() {
     for seed in seeds(20) {
         let mut simulation = Simulation::new(seed, 3, QUIET);
         let ids = simulation.ids();
@@ -117,8 +117,7 @@ fn nodes_that_may_not_create_only_join() {
         simulation.run(20 * GRACE_MS);
         assert!(simulation.created.is_empty(), "seed {seed}");
         assert_eq!(simulation.waiting_for(ids[0]), Some(WaitingFor::ClusterToJoin));
-        // A single node that may create a cluster has no majority.
-        simulation.stop(ids[0]);
+        // They accept the proposal of another node.
         let mut mixed = Simulation::new(seed, 3, QUIET);
         let ids = mixed.ids();
         for id in &ids[..2] {
@@ -128,12 +127,8 @@ fn nodes_that_may_not_create_only_join() {
             mixed.start(*id);
         }
         mixed.run(20 * GRACE_MS);
-        assert!(mixed.created.is_empty(), "seed {seed}");
-        mixed.stop(ids[2]);
-        mixed.set_cluster(ids[2], ClusterId(5));
-        mixed.start(ids[2]);
-        mixed.run(5_000);
-        assert!(ids.iter().all(|id| mixed.disk(*id).cluster == Some(ClusterId(5))));
+        assert_eq!(mixed.created.len(), 1, "seed {seed}");
+        assert!(ids.iter().all(|id| mixed.disk(*id).cluster.is_some()), "seed {seed}");
     }
 }
 

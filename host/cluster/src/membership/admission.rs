@@ -2,9 +2,10 @@
 //!
 //! The cluster continued without the node's data. Together with other removed nodes it could
 //! form an outdated quorum. So a node that was in a cluster before asks others whether it was
-//! removed: the seeds before it sends Raft messages, and later each node that it discovers.
+//! removed: the seeds before it sends Raft messages, and later each node that it discovers. It also asks for
+//! the cluster's format level.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use stead_bootstrap::{Seed, SeedResolver};
 use stead_gossip::Gossip;
@@ -12,6 +13,7 @@ use stead_model::NodeId;
 use stead_transport::Transport;
 
 use super::{error::JoinError, liveness::LivenessTable};
+use crate::metadata::format_level::ClusterLevel;
 use crate::rpc::{
     client::RpcClient,
     messages::{Request, expect_response},
@@ -27,13 +29,14 @@ pub struct Admission {
     pub(crate) gossip: Gossip,
     pub(crate) liveness: LivenessTable,
     pub(crate) rpc: RpcClient,
+    pub(crate) level: Arc<ClusterLevel>,
 }
 
 impl Admission {
     /// Asks the nodes at the seeds' addresses, before this node sends Raft messages.
     ///
     /// # Errors
-    /// [`JoinError::Removed`].
+    /// [`JoinError::Removed`] or [`JoinError::Level`].
     pub async fn check_seeds(
         &self,
         transport: &Transport,
@@ -51,7 +54,7 @@ impl Admission {
         self.ask(nodes).await.map(drop)
     }
 
-    /// Asks each newly discovered node once. Returns only if this node was removed.
+    /// Asks each newly discovered node once. Returns only if this node must leave.
     pub async fn watch(&self) -> JoinError {
         let mut asked = BTreeSet::new();
         loop {
@@ -71,6 +74,16 @@ impl Admission {
         if responses.values().any(|is_admitted| !is_admitted) {
             return Err(JoinError::Removed);
         }
-        Ok(responses.into_keys().collect())
+        let reports = self
+            .rpc
+            .call_all(
+                responses.into_keys(),
+                &Request::FormatLevel,
+                RESPONSE_TIMEOUT,
+                expect_response!(FormatLevel),
+            )
+            .await;
+        reports.values().try_for_each(|report| self.level.check(report.cluster))?;
+        Ok(reports.into_keys().collect())
     }
 }

@@ -7,6 +7,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     path::PathBuf,
+    sync::Arc,
     time::Duration,
 };
 
@@ -21,6 +22,7 @@ use tokio::time::Instant;
 use super::{
     cluster_file::{self, ClusterFile},
     error::JoinError,
+    state::MembershipState,
 };
 
 const DISCOVERY_INTERVAL: Duration = Duration::from_millis(250);
@@ -36,6 +38,7 @@ const NODES_MAX: usize = 4 * ADDRESSES_MAX;
 pub struct ClusterDiscovery {
     pub gossip: Gossip,
     pub resolver: SeedResolver,
+    pub state: Arc<MembershipState>,
     pub seeds: Vec<Seed>,
     pub settings: Settings,
     /// The directory of the acceptor state.
@@ -86,6 +89,7 @@ impl ClusterDiscovery {
             };
             let unclustered = discovery.unclustered.keys().copied().collect();
             addresses = discovery.unclustered;
+            protocol.set_creation_requested(self.state.is_creation_requested());
             let input = Input::Discovered { clusters: discovery.clusters, unclustered };
             let actions = protocol.handle(input, started_at.elapsed());
             if let Some(file) = self.execute(actions, &addresses).await? {
@@ -173,7 +177,7 @@ impl ClusterDiscovery {
         }
         match waiting_for {
             WaitingFor::ClusterToJoin => tracing::info!(
-                "waiting for a cluster to join; cluster.bootstrap=join never creates one"
+                "waiting for a cluster to join; if there is none yet, `stead cluster create` creates one; otherwise check cluster.seeds and cluster.secret"
             ),
             WaitingFor::Majority { responding } => tracing::info!(
                 responding,

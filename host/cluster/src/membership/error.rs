@@ -5,6 +5,7 @@ use stead_gossip::GossipError;
 use stead_transport::StartError;
 
 use super::cluster_file::ClusterFileError;
+use crate::metadata::format_level::UnsupportedLevel;
 
 /// Why a node can't be in a cluster. The node keeps running and reports the error as a problem.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +34,9 @@ pub enum JoinError {
          outdated: start it with an empty data directory"
     )]
     Removed,
+    /// The node's program is too old.
+    #[error(transparent)]
+    Level(#[from] UnsupportedLevel),
     /// A background task failed.
     #[error("an internal task failed: {0}")]
     Task(#[from] tokio::task::JoinError),

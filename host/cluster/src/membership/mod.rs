@@ -6,6 +6,7 @@ pub mod bootstrap;
 pub mod cluster_file;
 pub mod duplicate_node;
 pub mod error;
+pub mod initial_replication;
 pub mod liveness;
 pub mod monitor;
 pub mod node_blocklist;

@@ -1,11 +1,18 @@
 //! Whether this node is in a cluster.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
+use stead_api::{ClusterChangeError, CreatedCluster};
 use stead_model::ClusterId;
-use tokio::time::Instant;
+use tokio::{sync::watch, time::Instant};
 
 use super::{duplicate_node::DuplicateNode, error::JoinError};
+
+/// How long an operator's request to create a cluster is valid.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The state of this node's own membership.
 #[derive(Default)]
@@ -14,6 +21,8 @@ pub struct MembershipState {
     cluster: OnceLock<ClusterId>,
     /// Why the node can't be in a cluster. It doesn't try again.
     error: OnceLock<String>,
+    /// Notifies the operators that wait for a new cluster.
+    joined: watch::Sender<()>,
     /// Another process with this node's identity.
     pub duplicate: Arc<DuplicateNode>,
 }
@@ -22,6 +31,25 @@ impl MembershipState {
     /// The node has joined a cluster.
     pub fn set_joined(&self, cluster: ClusterId) {
         assert!(self.cluster.set(cluster).is_ok(), "a node joins one cluster");
+        self.joined.send_replace(());
+    }
+
+    /// Lets this node propose a cluster, but only while the caller waits.
+    pub async fn create_cluster(&self) -> Result<CreatedCluster, ClusterChangeError> {
+        let mut joined = self.joined.subscribe();
+        let existed = self.cluster().is_some();
+        if !existed {
+            let _ = tokio::time::timeout(CREATION_TIMEOUT, joined.changed()).await;
+        }
+        let reason = "the nodes have not agreed on a cluster; check that all cluster.expected-nodes run with the same cluster.secret, and see their logs";
+        let cluster =
+            self.cluster().ok_or_else(|| ClusterChangeError::Unavailable(reason.into()))?;
+        Ok(CreatedCluster { cluster: cluster.to_string(), existed })
+    }
+
+    /// Whether an operator waits in [`Self::create_cluster`].
+    pub fn is_creation_requested(&self) -> bool {
+        self.joined.receiver_count() > 0
     }
 
     /// The node can't be in a cluster.

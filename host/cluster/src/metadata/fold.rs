@@ -90,6 +90,7 @@ impl<S: MetadataState> MetadataFold<S> {
             Ok(Err(error)) => {
                 tracing::error!(%error, stream = ?S::STREAM, "the cluster's metadata can't be read");
             }
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
             // The runtime is shutting down.
             Err(_) => {}
         }

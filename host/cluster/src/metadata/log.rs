@@ -23,6 +23,8 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 /// One of the event streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stream {
+    /// The cluster's format level.
+    FormatLevel,
     /// Changes of entity types.
     Types,
     /// Decisions about nodes.
@@ -35,6 +37,7 @@ impl Stream {
     fn address(self) -> Address {
         let text = match self {
             Self::Types => "metadata/types",
+            Self::FormatLevel => "metadata/format-level",
             Self::Nodes => "metadata/nodes",
             Self::Views => "metadata/views",
         };

@@ -5,6 +5,7 @@
 //! follows it. Changes are made by that partition's leader, one at a time.
 
 pub mod fold;
+pub mod format_level;
 pub mod leader;
 pub mod log;
 pub mod node_decisions;

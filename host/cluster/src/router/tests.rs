@@ -97,6 +97,7 @@ fn command() -> Command {
         trace: None,
         is_deferred: false,
         is_event: false,
+        principal: None,
     }
 }
 

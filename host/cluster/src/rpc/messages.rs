@@ -18,7 +18,10 @@ use stead_model::{
 use stead_node::TypeChange;
 use stead_placement::Step;
 
-use crate::{metadata::view_changes::ViewChange, operations::node_health::NodeHealth};
+use crate::{
+    metadata::{format_level::LevelReport, view_changes::ViewChange},
+    operations::node_health::NodeHealth,
+};
 
 /// A request to another node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -103,6 +106,8 @@ pub enum Request {
     LeaseEvents { group: SubscriptionId, count_max: u64 },
     /// Acknowledge leased events.
     Acknowledge { group: SubscriptionId, acknowledgements: Vec<Acknowledgement> },
+    /// Return the format levels that the receiver knows.
+    FormatLevel,
 }
 
 /// The response to a request of the corresponding kind.
@@ -151,6 +156,7 @@ pub enum Response {
     LeasedEvents(Vec<LeasedEvent>),
     /// How many of the events were waiting for their acknowledgement.
     Acknowledged(u64),
+    FormatLevel(LevelReport),
 }
 
 /// A part of a component.

@@ -18,7 +18,10 @@ use crate::{
     consumer_groups::leases::EventLeases,
     entity_server::EntityServer,
     membership::node_blocklist::NodeBlocklist,
-    metadata::{type_changes::TypeChanges, type_sync::TypeSync, view_changes::ViewChanges},
+    metadata::{
+        format_level::ClusterLevel, type_changes::TypeChanges, type_sync::TypeSync,
+        view_changes::ViewChanges,
+    },
     operations::node_health::HealthReporter,
     placement::{controller::PlacementController, drain::Drain, executor::StepExecutor},
     recovery::quorum_recovery::QuorumRecovery,
@@ -44,6 +47,7 @@ pub(crate) struct RpcServer<G: ActorGuests> {
     pub executor: Arc<StepExecutor>,
     pub controller: Arc<PlacementController>,
     pub drain: Drain,
+    pub level: Arc<ClusterLevel>,
     pub leases: Arc<EventLeases>,
     pub recovery: Arc<QuorumRecovery>,
 }
@@ -220,6 +224,9 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
             .boxed(),
             Request::GroupStatuses => {
                 async move { Response::GroupStatuses(self.group_statuses().await) }.boxed()
+            }
+            Request::FormatLevel => {
+                std::future::ready(Response::FormatLevel(self.level.report())).boxed()
             }
             Request::NodeHealth => {
                 std::future::ready(Response::NodeHealth(self.health.health())).boxed()

@@ -9,7 +9,8 @@ use axum::{
 use http::StatusCode;
 use serde::Deserialize;
 use stead_api::{
-    ClusterStatus, DrainResponse, NodeCounters, QuorumRecoveryReport, QuorumRecoveryRequest,
+    ClusterStatus, CreatedCluster, DrainResponse, NodeCounters, QuorumRecoveryReport,
+    QuorumRecoveryRequest,
 };
 use stead_model::NodeId;
 
@@ -89,4 +90,9 @@ pub async fn set_blocked_nodes(
     let BlockedNodes { nodes } = read_json(&admin, request).await?;
     admin.service.set_blocked_nodes(nodes).map_err(service_errors::cluster_change_problem)?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// `PUT /cluster`.
+pub async fn create(State(admin): State<AdminState>) -> AdminResult<Json<CreatedCluster>> {
+    admin.service.create_cluster().await.map(Json).map_err(service_errors::cluster_change_problem)
 }

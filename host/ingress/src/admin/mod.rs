@@ -1,8 +1,9 @@
 //! The admin API. Each file has the handlers of one resource.
 //!
-//! It is an ordinary axum router, because speed doesn't matter here. It has no authentication;
-//! [`origin`] prevents web pages in an operator's browser from using it.
+//! It is an ordinary axum router, because speed doesn't matter here.
 
+mod access;
+mod audit;
 mod cluster;
 mod components;
 mod dead_letters;
@@ -11,39 +12,36 @@ mod event_stream;
 mod events;
 mod extract;
 mod feeds;
-mod health;
 mod snapshots;
+mod status;
 mod subscriptions;
 mod timers;
 mod traces;
 mod types;
 mod views;
 
-use std::{future::Future, sync::Arc};
+use std::{future::Future, net::IpAddr, sync::Arc};
 
 use axum::{
     Router,
     body::Body,
+    body::HttpBody as _,
     extract::Request as AxumRequest,
-    extract::State,
-    middleware::Next,
+    response::IntoResponse as _,
     routing::{delete, get, post, put},
 };
-use futures::future::BoxFuture;
+use futures::{StreamExt as _, future::BoxFuture};
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use stead_api::Service;
-use tokio::{
-    net::TcpListener,
-    sync::{Semaphore, watch},
-};
+use tokio::sync::{Semaphore, watch};
 use tower::ServiceExt;
 
 use crate::{
-    AdminOptions, ConnectionCounts, origin,
+    AdminOptions, ConnectionCounts, monitoring,
     problem::Problem,
     request_body::BodyBudget,
-    server::{self, Handler, Phase},
+    server::{self, Handler, Listener, Phase},
 };
 
 /// Serves the admin API on a listener, like [`serve_ingress`](crate::serve_ingress).
@@ -51,18 +49,18 @@ use crate::{
 /// Health checks work before `service` resolves. When `shutdown` resolves, clients that follow
 /// events are disconnected immediately.
 pub async fn serve_admin<S: Service>(
-    listener: TcpListener,
+    listener: impl Into<Listener>,
     service: impl Future<Output = S> + Send,
     options: AdminOptions,
     shutdown: impl Future<Output = ()> + Send,
 ) -> ConnectionCounts {
     let service = async { Arc::new(service.await) as Arc<dyn Service> };
-    serve(listener, Box::pin(service), options, Box::pin(shutdown)).await
+    serve(listener.into(), Box::pin(service), options, Box::pin(shutdown)).await
 }
 
 /// Runs the server. Neither generic nor `async`, so that dependent crates don't compile it again.
 fn serve<'a>(
-    listener: TcpListener,
+    listener: Listener,
     service: BoxFuture<'a, Arc<dyn Service>>,
     options: AdminOptions,
     shutdown: BoxFuture<'a, ()>,
@@ -70,7 +68,7 @@ fn serve<'a>(
     Box::pin(async move {
         let connections = options.connections.clone();
         let (phase, seen) = watch::channel(Phase::Serving);
-        let local = listener.local_addr().ok();
+
         let handler = async {
             let admin = AdminState(Arc::new(AdminInner {
                 service: service.await,
@@ -78,15 +76,14 @@ fn serve<'a>(
                 followers: Arc::new(Semaphore::new(options.followers_max)),
                 options,
                 phase: seen,
-                loopback: local.is_some_and(|address| address.ip().is_loopback()),
             }));
-            Arc::new(AdminHandler { router: router(admin) })
+            Arc::new(AdminHandler { router: router(admin.clone()), admin })
         };
         server::serve_with_startup(
             listener,
             &connections,
             handler,
-            health::starting,
+            monitoring::respond_while_starting,
             phase,
             shutdown,
         )
@@ -101,8 +98,6 @@ struct AdminInner {
     followers: Arc<Semaphore>,
     options: AdminOptions,
     phase: watch::Receiver<Phase>,
-    /// Whether the API listens on a loopback address.
-    loopback: bool,
 }
 
 /// A handle to the shared state.
@@ -126,11 +121,9 @@ impl AdminInner {
 }
 
 fn router(admin: AdminState) -> Router {
-    Router::new()
-        .route("/healthz", get(health::alive))
-        .route("/readyz", get(health::ready))
-        .route("/status", get(health::status))
-        .route("/cluster", get(cluster::status))
+    monitoring::routes(Arc::clone(&admin.service))
+        .route("/status", get(status::show))
+        .route("/cluster", get(cluster::status).put(cluster::create))
         .route("/cluster/counters", get(cluster::counters))
         .route("/cluster/nodes/{node}/drain", put(cluster::drain).delete(cluster::undrain))
         .route("/cluster/recover", post(cluster::recover))
@@ -159,17 +152,7 @@ fn router(admin: AdminState) -> Router {
         .route("/views/{view}/query", post(views::query))
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
-        .layer(axum::middleware::from_fn_with_state(admin.clone(), check_origin))
         .with_state(admin)
-}
-
-async fn check_origin(
-    State(admin): State<AdminState>,
-    request: Request<Body>,
-    next: Next,
-) -> Result<Response<Body>, Problem> {
-    origin::check(request.headers(), request.uri(), admin.loopback)?;
-    Ok(next.run(request).await)
 }
 
 async fn unknown_route() -> Problem {
@@ -178,8 +161,9 @@ async fn unknown_route() -> Problem {
         &[
             "GET /healthz",
             "GET /readyz",
+            "GET /metrics",
             "GET /status",
-            "GET /cluster",
+            "GET, PUT /cluster",
             "GET /cluster/counters",
             "PUT, DELETE /cluster/nodes/{node}/drain",
             "POST /cluster/recover",
@@ -216,15 +200,43 @@ async fn wrong_method(request: AxumRequest) -> Problem {
 
 struct AdminHandler {
     router: Router,
+    admin: AdminState,
+}
+
+impl AdminHandler {
+    async fn route(&self, request: Request<Incoming>) -> Response<Body> {
+        let Ok(response) = self.router.clone().oneshot(request.map(Body::new)).await;
+        response
+    }
 }
 
 impl Handler for AdminHandler {
     type Body = Body;
 
-    async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
-        match self.router.clone().oneshot(request.map(Body::new)).await {
-            Ok(response) => response,
-            Err(never) => match never {},
+    async fn handle(self: Arc<Self>, request: Request<Incoming>, peer: IpAddr) -> Response<Body> {
+        let operator = match access::authenticate(&self.admin.options, request.headers(), peer) {
+            Ok(operator) => operator,
+            Err(problem) => return problem.into_response(),
+        };
+        if !access::is_change(&request) {
+            return self
+                .route(request)
+                .await
+                .map(|body| end_stream_after(body, operator.remaining()));
         }
+        let change = audit::AuditedChange::begin(&operator.name, peer, &request);
+        let response = match access::authorize_change(&operator) {
+            Ok(()) => self.route(request).await,
+            Err(problem) => problem.into_response(),
+        };
+        change.end(response.status());
+        response
+    }
+}
+
+fn end_stream_after(body: Body, duration: std::time::Duration) -> Body {
+    match body.size_hint().exact() {
+        Some(_) => body,
+        None => Body::from_stream(body.into_data_stream().take_until(tokio::time::sleep(duration))),
     }
 }

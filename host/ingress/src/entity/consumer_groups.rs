@@ -7,11 +7,11 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header::CONTENT_T
 use hyper::body::Incoming;
 use serde::{Deserialize, de::DeserializeOwned};
 use stead_api::{AckIdError, Acknowledgement, LeasedEvent};
-use stead_model::SubscriptionId;
+use stead_model::{EntityType, SubscriptionId};
 use tokio::time::Instant;
 
-use super::{Ingress, ingress_body::IngressBody};
-use crate::{problem::Problem, server::Phase, service_errors::call_problem};
+use super::{Ingress, access::SharedData, ingress_body::IngressBody};
+use crate::{bearer_token, problem::Problem, server::Phase, service_errors::call_problem};
 
 /// The prefix of the paths.
 pub const PREFIX: &str = "/consumer-groups/";
@@ -66,7 +66,10 @@ pub async fn handle(
     if head.uri.query().is_some() {
         return Err(malformed("the parameters belong in the body, not in a query string".into()));
     }
-    let group = find_group(ingress, group.into())?;
+    let group: SubscriptionId = group.into();
+    SharedData::Events(type_of_group(ingress, &group)?)
+        .authorize(ingress, bearer_token::find(&head.headers))
+        .await?;
     let bytes_max = ingress.options.requests.body_bytes_max;
     let body = ingress.body_budget.read(&head.headers, body, bytes_max).await?;
     let json = match verb {
@@ -82,11 +85,13 @@ pub async fn handle(
     Ok(response)
 }
 
-fn find_group(ingress: &Ingress, id: SubscriptionId) -> Result<SubscriptionId, Problem> {
+fn type_of_group(ingress: &Ingress, id: &SubscriptionId) -> Result<EntityType, Problem> {
     let (synced, types) = (ingress.service.check_types_synced(), ingress.service.types());
     let deployed = types.iter().find(|one| one.manifest.entity_type.as_str() == id.subscriber());
-    if deployed.is_some_and(|one| one.manifest.consumer_groups.contains_key(id.name())) {
-        return Ok(id);
+    if let Some(deployed) =
+        deployed.filter(|one| one.manifest.consumer_groups.contains_key(id.name()))
+    {
+        return Ok(deployed.manifest.entity_type.clone());
     }
     synced.map_err(|error| call_problem(error, &[]))?;
     let detail = format!("no deployed manifest declares the consumer group {:.130}", id.as_str());

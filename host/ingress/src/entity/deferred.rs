@@ -10,9 +10,9 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use stead_api::{CallError, CommandReply, DeferredCommand};
 use stead_model::{Address, EntityId, EntityType, RequestId};
 
-use super::{Ingress, headers, reply::reply_response, target};
+use super::{Ingress, access, headers, reply::reply_response, target};
 use crate::{
-    json,
+    bearer_token, json,
     problem::{Problem, REQUEST_ID},
     service_errors,
 };
@@ -101,6 +101,11 @@ pub async fn result(
         return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", detail)
             .allow("GET, HEAD"));
     }
+    let caller =
+        access::authenticate_reader(ingress, &address.entity_type, bearer_token::find(headers))
+            .await?;
+    let recorded_id =
+        caller.map_or_else(|| request_id.clone(), |caller| caller.scoped_request_id(&request_id));
     let timeout = headers::timeout(headers, ingress.options.requests.deadline_ms_max)?;
     let deadline = Instant::now() + timeout;
     loop {
@@ -109,7 +114,7 @@ pub async fn result(
         let wait_ms = left.min(Duration::from_millis(WAIT_MS)).as_millis();
         let wait_ms = u64::try_from(wait_ms).unwrap_or(WAIT_MS);
         let command =
-            ingress.service.deferred_command(address.clone(), request_id.clone(), wait_ms);
+            ingress.service.deferred_command(address.clone(), recorded_id.clone(), wait_ms);
         let command = command.await.map_err(|error| service_errors::call_problem(error, &[]))?;
         match command {
             Some(DeferredCommand::Finished(Ok(reply))) => {

@@ -17,7 +17,7 @@ use super::{
     type_entry::{OperationEntry, TypeEntry},
     type_table::TypeTable,
 };
-use crate::{origin, problem::Problem};
+use crate::problem::Problem;
 
 /// The path of the endpoint.
 pub const PATH: &str = "/mcp";
@@ -59,7 +59,7 @@ pub async fn handle(
     request: Request<Incoming>,
 ) -> Result<Response<IngressBody>, Problem> {
     let (head, body) = request.into_parts();
-    origin::check(&head.headers, &head.uri, ingress.is_loopback)?;
+
     if head.method != Method::POST {
         return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", "use POST")
             .allow("POST"));

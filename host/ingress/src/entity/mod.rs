@@ -9,6 +9,7 @@
 //! only on the deployed types. Paths under `/entities/` are split by hand, which is faster than
 //! a router.
 
+mod access;
 mod argument;
 mod consumer_groups;
 mod custom_routes;
@@ -27,16 +28,13 @@ mod type_entry;
 mod type_table;
 mod view_queries;
 
-use std::{future::Future, sync::Arc};
+use std::{future::Future, net::IpAddr, sync::Arc};
 
 use futures::future::BoxFuture;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use stead_api::Service;
-use tokio::{
-    net::TcpListener,
-    sync::{Semaphore, watch},
-};
+use tokio::sync::{Semaphore, watch};
 
 pub use self::custom_routes::{RouteError, check_routes};
 
@@ -44,7 +42,7 @@ use self::{ingress_body::IngressBody, type_table::TypeTableCache};
 use crate::{
     ConnectionCounts, IngressOptions,
     request_body::BodyBudget,
-    server::{self, Handler, Phase},
+    server::{self, Handler, Listener, Phase},
 };
 
 /// Serves the entity endpoints on a listener.
@@ -55,25 +53,26 @@ use crate::{
 ///
 /// Needs a Tokio runtime with timer and I/O enabled.
 pub async fn serve_ingress<S: Service>(
-    listener: TcpListener,
+    listener: impl Into<Listener>,
     service: impl Future<Output = S> + Send,
     options: IngressOptions,
     shutdown: impl Future<Output = ()> + Send,
 ) -> ConnectionCounts {
     let service = async { Arc::new(service.await) as Arc<dyn Service> };
-    serve(listener, Box::pin(service), options, Box::pin(shutdown)).await
+    serve(listener.into(), Box::pin(service), options, Box::pin(shutdown)).await
 }
 
 /// Runs the server. Neither generic nor `async`, so that dependent crates don't compile it again.
 fn serve<'a>(
-    listener: TcpListener,
+    listener: Listener,
     service: BoxFuture<'a, Arc<dyn Service>>,
     options: IngressOptions,
     shutdown: BoxFuture<'a, ()>,
 ) -> BoxFuture<'a, ConnectionCounts> {
     Box::pin(async move {
         let connections = options.connections.clone();
-        let is_loopback = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
+        let is_loopback =
+            listener.socket.local_addr().is_ok_and(|address| address.ip().is_loopback());
         let (phase, seen) = watch::channel(Phase::Serving);
         let ingress = async { Arc::new(Ingress::new(service.await, options, seen, is_loopback)) };
         server::serve_with_startup(listener, &connections, ingress, |_| None, phase, shutdown).await
@@ -135,7 +134,11 @@ impl Ingress {
 impl Handler for Ingress {
     type Body = IngressBody;
 
-    async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Response<IngressBody> {
+    async fn handle(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        _: IpAddr,
+    ) -> Response<IngressBody> {
         if grpc::is_call(&request) {
             return Box::pin(grpc::handle(self, request)).await;
         }

@@ -12,16 +12,19 @@ use http::{HeaderName, HeaderValue, Request, Response, StatusCode, header::ALLOW
 use http_body_util::Full;
 use hyper::body::Body;
 use stead_api::{CallError, CommandReply};
-use stead_model::{Address, Command, EntryId, Query, RequestId, Sender, TimestampMs};
+use stead_model::{Address, Command, EntityType, EntryId, Query, RequestId, Sender, TimestampMs};
+use stead_telemetry::RequestSpan;
 
 use super::{
-    Ingress, argument, deferred, headers,
+    Ingress, access, argument, deferred, headers,
     reply::reply_response,
     target::{self, Target},
     type_entry::{OperationEntry, OperationKind},
     type_table::TypeTable,
 };
 use crate::{
+    bearer_token,
+    monitoring::request_metrics,
     problem::{Problem, REQUEST_ID},
     service_errors,
 };
@@ -42,7 +45,31 @@ pub async fn handle(
     ingress: &Ingress,
     request: Request<impl Body<Data = Bytes, Error: Display> + Unpin>,
 ) -> Result<Response<Full<Bytes>>, Problem> {
-    let received_at = Instant::now();
+    let (received_at, mut called) = (Instant::now(), None);
+    let result = call_entity(ingress, request, received_at, &mut called).await;
+    if let Some((entity_type, kind)) = called {
+        let status = result.as_ref().map_or_else(Problem::status, Response::status);
+        request_metrics::record(
+            entity_type,
+            kind == OperationKind::Command,
+            status,
+            received_at.elapsed(),
+        );
+    }
+    if ingress.options.shows_failure_details {
+        result
+    } else {
+        result.map_err(Problem::without_failure_details)
+    }
+}
+
+/// Sets `called` as soon as the request is known to name a deployed operation.
+async fn call_entity(
+    ingress: &Ingress,
+    request: Request<impl Body<Data = Bytes, Error: Display> + Unpin>,
+    received_at: Instant,
+    called: &mut Option<(EntityType, OperationKind)>,
+) -> Result<Response<Full<Bytes>>, Problem> {
     let (head, body) = request.into_parts();
     if let Some(path) = deferred::result_path(head.uri.path()) {
         let (address, request_id) = path?;
@@ -50,17 +77,22 @@ pub async fn handle(
     }
     let table = ingress.type_table.get(ingress.service.types());
     let reloaded;
-    let target = match target::resolve(&table, &head.method, &head.uri) {
+    let (table, target) = match target::resolve(&table, &head.method, &head.uri) {
         Err(problem) if problem.status() == StatusCode::NOT_FOUND => {
             reloaded = reload_types(ingress, &table)?;
-            target::resolve(&reloaded, &head.method, &head.uri)?
+            (&reloaded, target::resolve(&reloaded, &head.method, &head.uri)?)
         }
-        target => target?,
+        target => (&table, target?),
     };
     let (address, operation, path_fields) = match target {
         Target::Operation { address, operation, fields } => (address, operation, fields),
         Target::Options(methods) => return Ok(options_response(&methods)),
     };
+    *called = Some((address.entity_type.clone(), operation.kind));
+    let caller =
+        access::authenticate(table, &address.entity_type, bearer_token::find(&head.headers))
+            .await?;
+    let principal = caller.as_ref().map(|caller| Arc::clone(&caller.principal));
     let limits = &ingress.options.requests;
     let deadline = received_at + headers::timeout(&head.headers, limits.deadline_ms_max)?;
     if !body.is_end_stream() {
@@ -70,12 +102,15 @@ pub async fn handle(
         OperationKind::Command => headers::request_id(&head.headers)?,
         OperationKind::Query => None,
     };
-    let trace = headers::trace(&head.headers);
+    let mut trace = headers::trace(&head.headers);
     let is_deferred = deferred::is_preferred(&head.headers);
     let body = ingress.body_budget.read(&head.headers, body, limits.body_bytes_max).await?;
     // Holds its part of the body budget until the entity has replied.
     let argument = argument::build(operation, path_fields, head.uri.query(), body)?;
     let (name, body) = (operation.name.clone(), argument.bytes.clone());
+    let span = RequestSpan::start(&mut trace, || {
+        format!("{} /entities/{}/{{id}}/{name}", head.method, address.entity_type)
+    });
     // Its parts share the connection's read buffer, which can now be used again.
     drop(head);
     let entity = address.clone();
@@ -90,21 +125,28 @@ pub async fn handle(
                 address,
                 name,
                 body,
-                request_id,
+                request_id: caller.map_or_else(
+                    || request_id.clone(),
+                    |caller| caller.scoped_request_id(&request_id),
+                ),
                 is_first_attempt,
                 completed_before: EntryId::default(),
                 sender: Sender::Client,
                 trace,
                 is_deferred,
                 is_event: false,
+                principal,
             };
-            call_command(ingress, &table, operation, command, deadline).await
+            call_command(ingress, table, operation, command, request_id, deadline).await
         }
         OperationKind::Query => {
-            let query = Query { address, name, body };
-            call_query(ingress, &table, operation, query, deadline).await
+            let query = Query { address, name, body, principal };
+            call_query(ingress, table, operation, query, deadline).await
         }
     };
+    if let Some(span) = span {
+        span.end(result.as_ref().map_or_else(Problem::status, Response::status));
+    }
     add_leader(ingress, &entity, &mut result);
     result
 }
@@ -150,24 +192,33 @@ pub fn reload_types(ingress: &Ingress, table: &TypeTable) -> Result<Arc<TypeTabl
     Ok(ingress.type_table.get(ingress.service.types()))
 }
 
+/// `request_id` is the id that the caller knows. The command of an authenticated caller has another id.
 async fn call_command(
     ingress: &Ingress,
     table: &TypeTable,
     operation: &OperationEntry,
     command: Command,
+    request_id: RequestId,
     deadline: Instant,
 ) -> Result<Response<Full<Bytes>>, Problem> {
-    let request_id = command.request_id.clone();
     let deferred_to = command.is_deferred.then(|| command.address.clone());
     let call = ingress.service.command(command, deadline);
     let problem = match until_overdue(deadline, call).await {
         Some(Ok(reply)) => {
+            let reply = CommandReply { request: request_id, ..reply };
             return Ok(match deferred_to {
                 Some(address) => deferred::accepted(&address, &reply),
                 None => command_response(operation, reply),
             });
         }
-        Some(Err(error)) => service_errors::call_problem(error, &table.type_names),
+        Some(Err(mut error)) => {
+            if let CallError::KeyReused(request) | CallError::OutcomeUnknown { request, .. } =
+                &mut error
+            {
+                request.clone_from(&request_id);
+            }
+            service_errors::call_problem(error, &table.type_names)
+        }
         None => missing_response(&request_id),
     };
     Err(match problem.has_header(&REQUEST_ID) {

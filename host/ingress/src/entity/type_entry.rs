@@ -8,6 +8,7 @@ use std::{
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
 use stead_api::DeployedType;
+use stead_auth::CallerTokens;
 use stead_model::{EntityType, Operation, is_json, media_type};
 use stead_schemas::{Interface, protobuf::GrpcService};
 
@@ -19,6 +20,8 @@ pub struct TypeEntry {
     pub deployed: Arc<DeployedType>,
     /// The type's name.
     pub entity_type: EntityType,
+    /// Set if callers need a token.
+    pub tokens: Option<CallerTokens>,
     /// Whether the type is a topic.
     pub is_topic: bool,
     operations: HashMap<Box<str>, Arc<OperationEntry>>,
@@ -74,6 +77,7 @@ impl TypeEntry {
         });
         Self {
             entity_type: deployed.manifest.entity_type.clone(),
+            tokens: deployed.manifest.authentication.clone().map(CallerTokens::new),
             is_topic: deployed.is_topic(),
             operations: operations.collect(),
             commands: names(&description.commands),

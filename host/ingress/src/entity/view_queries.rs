@@ -9,8 +9,9 @@ use http::{Method, Request, Response, StatusCode};
 use stead_api::{LiveQuery, ViewQuery};
 use stead_model::{ViewName, ViewNameError};
 
-use super::{Ingress, ingress_body::IngressBody, target};
+use super::{Ingress, access::SharedData, ingress_body::IngressBody, target};
 use crate::{
+    bearer_token,
     problem::Problem,
     query_pairs, read_your_writes,
     server_sent_events::{self, ServerSentEvent},
@@ -38,7 +39,7 @@ fn parse_path(rest: &str) -> Result<(ViewName, String), Problem> {
 
 /// Responds with the rows of the query that a path names.
 pub async fn run<B>(
-    ingress: &Ingress,
+    ingress: &Arc<Ingress>,
     request: &Request<B>,
     path: Result<(ViewName, String), Problem>,
 ) -> Result<Response<IngressBody>, Problem> {
@@ -48,6 +49,9 @@ pub async fn run<B>(
         return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", detail)
             .allow("GET, HEAD"));
     }
+    SharedData::View(view.clone())
+        .authorize(ingress, bearer_token::find(request.headers()))
+        .await?;
     let arguments = query_pairs::parse(request.uri().query().unwrap_or_default())?;
     let after = read_your_writes::entities(request.headers())?;
     if server_sent_events::is_accepted(request.headers()) && request.method() == Method::GET {
@@ -55,19 +59,24 @@ pub async fn run<B>(
             let detail = "Stead-After: a query that is followed gets the latest events by itself";
             return Err(Problem::bad_request("malformed-header", detail));
         }
-        return follow(ingress, LiveQuery { view, name, arguments }).await;
+        return follow(ingress, request.headers(), LiveQuery { view, name, arguments }).await;
     }
     let query = ViewQuery::Named { name, arguments };
     let rows = ingress.service.query_view(view, query, after).await;
     Ok(IngressBody::response("application/json", rows.map_err(service_errors::view_problem)?))
 }
 
-async fn follow(ingress: &Ingress, query: LiveQuery) -> Result<Response<IngressBody>, Problem> {
+async fn follow(
+    ingress: &Arc<Ingress>,
+    headers: &http::HeaderMap,
+    query: LiveQuery,
+) -> Result<Response<IngressBody>, Problem> {
     let permit = Arc::clone(&ingress.followers).try_acquire_owned().map_err(|_| {
         let detail = "too many clients follow queries on this node";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-followers", detail)
             .retry_after_ms(1_000)
     })?;
+    let data = SharedData::View(query.view.clone());
     let rows = ingress.service.follow_view(query).await.map_err(service_errors::view_problem)?;
     let rows = rows.map(move |rows| {
         // Held until the client leaves.
@@ -75,6 +84,9 @@ async fn follow(ingress: &Ingress, query: LiveQuery) -> Result<Response<IngressB
         rows.map(|rows| ServerSentEvent { id: None, data: Some(rows) })
             .map_err(service_errors::view_problem)
     });
-    let response = server_sent_events::response(rows, ingress.phase.clone());
+    let response = server_sent_events::response(
+        data.while_authorized(ingress, headers, rows),
+        ingress.phase.clone(),
+    );
     Ok(response.map(IngressBody::Streamed))
 }

@@ -16,9 +16,9 @@ use super::{
     activity::{ConnectionActivity, TimeoutAction},
     connection_slot::ConnectionSlot,
     response_body::ResponseBody,
-    stream::MonitoredStream,
+    stream::{ClientStream, MonitoredStream},
 };
-use crate::ConnectionLimits;
+use crate::{ConnectionLimits, origin};
 
 /// How long an idle HTTP/1.1 connection stays open when the server stops.
 ///
@@ -38,6 +38,17 @@ pub async fn serve_connection<H: Handler>(
 ) {
     // Responses are written in one piece, so Nagle's algorithm would only delay them.
     let _ = stream.set_nodelay(true);
+    let stream = match &service.certificate {
+        None => ClientStream::Left(stream),
+        // Boxed, so that connections without TLS need no memory for a handshake.
+        Some(certificate) => {
+            match Box::pin(tokio::time::timeout(limits.head(), certificate.accept(stream))).await {
+                Ok(Ok(stream)) => ClientStream::Right(Box::new(stream)),
+                Ok(Err(error)) => return tracing::debug!(%error, "a TLS handshake failed"),
+                Err(_) => return tracing::debug!("a TLS handshake timed out"),
+            }
+        }
+    };
     let activity = ConnectionActivity::new();
     let io = MonitoredStream::new(stream, slot, Arc::clone(&activity), limits.linger());
     let request_activity = Arc::clone(&activity);
@@ -106,9 +117,12 @@ fn respond<H: Handler>(
         true => service.head_budget.reserve(&mut request),
         false => Ok(()),
     };
+    let admitted =
+        admitted.and_then(|()| origin::check(&request, service.peer, &service.allowed_hosts));
     let active = activity.start_request(is_http2);
     // Boxed, because hyper moves this function's future more than once.
-    let response = admitted.map(|()| Box::pin(Arc::clone(&service.handler).handle(request)));
+    let response =
+        admitted.map(|()| Box::pin(Arc::clone(&service.handler).handle(request, service.peer)));
     async move {
         let mut response = match response {
             Ok(response) => response.await,

@@ -4,6 +4,24 @@ use std::{io, net::SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket};
 
+use super::tls::TlsCertificate;
+
+/// A server's socket, and how its connections are secured.
+pub struct Listener {
+    /// See [`listen`].
+    pub socket: TcpListener,
+    /// With a certificate, the server accepts only TLS.
+    pub certificate: Option<TlsCertificate>,
+    /// Further names that the headers `Host` and `Origin` may have.
+    pub allowed_hosts: Vec<String>,
+}
+
+impl From<TcpListener> for Listener {
+    fn from(socket: TcpListener) -> Self {
+        Self { socket, certificate: None, allowed_hosts: Vec::new() }
+    }
+}
+
 /// The accept queue's length. When thousands of clients reconnect at the same time, a client
 /// that finds the queue full retries only after a second. The system may set a lower limit
 /// (`net.core.somaxconn`).

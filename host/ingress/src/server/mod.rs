@@ -13,8 +13,9 @@ mod refusal;
 mod response_body;
 mod startup;
 mod stream;
+mod tls;
 
-use std::{future::Future, io, sync::Arc, time::Duration};
+use std::{future::Future, io, net::IpAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -28,9 +29,12 @@ use tokio::{
     sync::{Semaphore, mpsc, watch},
 };
 
-pub use self::listener::listen;
 pub(crate) use self::startup::serve_with_startup;
 use self::{connection_slot::ConnectionSlot, head_budget::HeadBudget, refusal::ConnectionRefuser};
+pub use self::{
+    listener::{Listener, listen},
+    tls::{CertificateError, TlsCertificate},
+};
 use crate::ConnectionLimits;
 
 /// Handles requests. All connections share one handler.
@@ -42,10 +46,11 @@ pub(crate) trait Handler: Send + Sync + 'static {
         + Unpin
         + 'static;
 
-    /// Handles one request.
+    /// Handles one request from the address `peer`.
     fn handle(
         self: Arc<Self>,
         request: Request<Incoming>,
+        peer: IpAddr,
     ) -> impl Future<Output = Response<Self::Body>> + Send + 'static;
 }
 
@@ -53,6 +58,9 @@ pub(crate) trait Handler: Send + Sync + 'static {
 struct ConnectionService<H> {
     handler: Arc<H>,
     head_budget: Arc<HeadBudget>,
+    peer: IpAddr,
+    allowed_hosts: Arc<[String]>,
+    certificate: Option<TlsCertificate>,
 }
 
 /// The phase of a server.
@@ -83,12 +91,14 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Accepts and serves connections until `shutdown` resolves. Then finishes active requests,
 /// at most for [`ConnectionLimits::drain_ms_max`].
 pub(crate) async fn serve<H: Handler>(
-    listener: TcpListener,
+    listener: Listener,
     limits: &ConnectionLimits,
     handler: Arc<H>,
     phase: watch::Sender<Phase>,
     shutdown: impl Future<Output = ()> + Send,
 ) -> ConnectionCounts {
+    let Listener { socket: listener, certificate, allowed_hosts } = listener;
+    let allowed_hosts: Arc<[String]> = allowed_hosts.into();
     let limits = Arc::new(limits.clone());
     let builder = Arc::new(builder(&limits));
     // Within what a tokio semaphore can count.
@@ -101,7 +111,7 @@ pub(crate) async fn serve<H: Handler>(
     let (open, mut all_ended) = mpsc::channel::<()>(1);
     let mut shutdown = std::pin::pin!(shutdown);
     loop {
-        let stream = tokio::select! {
+        let (stream, peer) = tokio::select! {
             biased;
             () = &mut shutdown => break,
             stream = accept(&listener) => stream,
@@ -112,7 +122,13 @@ pub(crate) async fn serve<H: Handler>(
                 let slot = ConnectionSlot::new(slot, limits.http2_slots());
                 let (builder, limits) = (Arc::clone(&builder), Arc::clone(&limits));
                 let (handler, phase) = (Arc::clone(&handler), phase.subscribe());
-                let service = ConnectionService { handler, head_budget: Arc::clone(&head_budget) };
+                let service = ConnectionService {
+                    handler,
+                    head_budget: Arc::clone(&head_budget),
+                    peer,
+                    allowed_hosts: Arc::clone(&allowed_hosts),
+                    certificate: certificate.clone(),
+                };
                 let open = open.clone();
                 tokio::spawn(async move {
                     connection::serve_connection(stream, slot, &builder, &limits, service, phase)
@@ -122,7 +138,10 @@ pub(crate) async fn serve<H: Handler>(
             }
             Err(_) => {
                 counts.refused += 1;
-                refuser.refuse(stream, connections_max);
+                // A TLS handshake would cost too much for a refusal.
+                if certificate.is_none() {
+                    refuser.refuse(stream, connections_max);
+                }
             }
         }
     }
@@ -146,10 +165,10 @@ pub(crate) async fn serve<H: Handler>(
 }
 
 /// Accepts the next connection. Errors are temporary, so this retries.
-async fn accept(listener: &TcpListener) -> TcpStream {
+async fn accept(listener: &TcpListener) -> (TcpStream, IpAddr) {
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => return stream,
+            Ok((stream, peer)) => return (stream, peer.ip().to_canonical()),
             Err(error) if is_client_error(&error) => {}
             Err(error) => {
                 tracing::warn!(%error, "accepting a connection failed; retrying");

@@ -2,15 +2,16 @@
 
 use std::{
     future::Future,
+    net::IpAddr,
     sync::{Arc, OnceLock},
 };
 
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
-use tokio::{net::TcpListener, sync::watch};
+use tokio::sync::watch;
 
-use super::{ConnectionCounts, Handler, Phase, serve};
+use super::{ConnectionCounts, Handler, Listener, Phase, serve};
 use crate::{ConnectionLimits, problem::Problem};
 
 /// When to retry, in milliseconds.
@@ -28,9 +29,13 @@ struct StartupHandler<H: Handler> {
 impl<H: Handler> Handler for StartupHandler<H> {
     type Body = H::Body;
 
-    async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Response<H::Body> {
+    async fn handle(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        peer: IpAddr,
+    ) -> Response<H::Body> {
         if let Some(handler) = self.handler.get() {
-            return Arc::clone(handler).handle(request).await;
+            return Arc::clone(handler).handle(request, peer).await;
         }
         (self.respond_while_starting)(&request).unwrap_or_else(|| {
             unavailable().into_response_with(|json| H::Body::from(Bytes::from(json)))
@@ -48,7 +53,7 @@ fn unavailable() -> Problem {
 /// Like [`serve`], but accepts connections before the `handler` exists. Until `handler`
 /// resolves, `respond_while_starting` may respond, and all other requests get `503`.
 pub(crate) async fn serve_with_startup<H: Handler>(
-    listener: TcpListener,
+    listener: Listener,
     limits: &ConnectionLimits,
     handler: impl Future<Output = Arc<H>> + Send,
     respond_while_starting: StartupResponder<H::Body>,

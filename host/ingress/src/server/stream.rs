@@ -13,21 +13,27 @@ use tokio::{
     net::TcpStream,
     time::Sleep,
 };
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 
 use super::{activity::ConnectionActivity, connection_slot::ConnectionSlot};
 
 /// The most bytes to read and discard while the connection closes.
 const LINGER_BYTES_MAX: usize = 4 << 20;
 
+/// A connection without or with TLS.
+pub type ClientStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+
 /// A TCP stream that reports reads and writes to [`ConnectionActivity`].
 pub struct MonitoredStream {
-    stream: TcpStream,
+    stream: ClientStream,
     slot: ConnectionSlot,
     activity: Arc<ConnectionActivity>,
     linger: Duration,
     closing: Closing,
     /// Whether the client has closed its side.
     read_to_end: bool,
+    is_flushing: bool,
 }
 
 enum Closing {
@@ -42,12 +48,20 @@ enum Closing {
 
 impl MonitoredStream {
     pub fn new(
-        stream: TcpStream,
+        stream: ClientStream,
         slot: ConnectionSlot,
         activity: Arc<ConnectionActivity>,
         linger: Duration,
     ) -> Self {
-        Self { stream, slot, activity, linger, closing: Closing::No, read_to_end: false }
+        Self {
+            stream,
+            slot,
+            activity,
+            linger,
+            closing: Closing::No,
+            read_to_end: false,
+            is_flushing: false,
+        }
     }
 }
 
@@ -101,7 +115,13 @@ impl AsyncWrite for MonitoredStream {
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(context)
+        let this = self.get_mut();
+        let flushed = Pin::new(&mut this.stream).poll_flush(context);
+        // TLS buffers the end of a response.
+        if std::mem::replace(&mut this.is_flushing, flushed.is_pending()) || flushed.is_pending() {
+            this.activity.written(flushed.is_ready());
+        }
+        flushed
     }
 
     /// Closes our side, then reads on for a while: closing a socket with unread bytes resets the

@@ -46,7 +46,9 @@ async fn pipelined_requests_get_responses_in_order() {
     }
     // A failed request doesn't disturb those behind it.
     client
-        .send(command(1, "{") + &command(2, "2") + "GET /nowhere HTTP/1.1\r\nhost: a\r\n\r\n")
+        .send(
+            command(1, "{") + &command(2, "2") + "GET /nowhere HTTP/1.1\r\nhost: localhost\r\n\r\n",
+        )
         .await;
     assert_eq!(client.response().await.expect("a response").status, 400);
     assert_eq!(client.response().await.expect("a response").status, 200);
@@ -172,7 +174,9 @@ async fn connection_header_of_client_is_respected() {
     let service = FakeService::new();
     let server = Server::ingress(&service, IngressOptions::default()).await;
     let request = |version: &str, header: &str| {
-        format!("GET /entities/cart/1/total?limit=1 HTTP/{version}\r\nhost: a\r\n{header}\r\n")
+        format!(
+            "GET /entities/cart/1/total?limit=1 HTTP/{version}\r\nhost: localhost\r\n{header}\r\n"
+        )
     };
     for (version, header, kept) in [
         ("1.1", "", true),

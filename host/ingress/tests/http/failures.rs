@@ -116,7 +116,14 @@ async fn unknown_outcome_response_has_request_id() {
     let id = RequestId::Generated(0xabc);
     let error = CallError::OutcomeUnknown { request: id.clone(), reason: "too late".into() };
     let server = Server::ingress(&FakeService::failing(error), IngressOptions::default()).await;
-    let response = send(server.address, "POST", "/entities/cart/1/checkout", &[], b"").await;
+    let response = send(
+        server.address,
+        "POST",
+        "/entities/cart/1/checkout",
+        &[("idempotency-key", &id.to_string())],
+        b"",
+    )
+    .await;
     let problem = response.problem(504, "outcome-unknown");
     assert_eq!(response.header("stead-request-id"), Some(id.to_string().as_str()));
     assert_eq!(problem["request-id"], id.to_string());
@@ -135,7 +142,7 @@ async fn entity_failure_gets_500_with_incident() {
     assert_eq!(problem["incident"], "i-17");
     let error = CallError::ReplayFailed { reason: "event 3 is of an unknown kind".into() };
     let problem = command_failing(error).await.problem(500, "replay-failed");
-    assert!(problem["detail"].as_str().expect("text").contains("event 3"));
+    assert!(!problem.to_string().contains("event 3"), "the reason is for operators");
 }
 
 /// Clients must not repeat the request by themselves, as some do after 502, 503 or 504.

@@ -81,7 +81,7 @@ async fn oversized_request_head_gets_431() {
 async fn endless_request_head_gets_431() {
     let (_, server) = start().await;
     let mut client = Client::connect(server.address).await;
-    client.send("GET / HTTP/1.1\r\nhost: a\r\n").await;
+    client.send("GET / HTTP/1.1\r\nhost: localhost\r\n").await;
     let line = format!("x: {}\r\n", "y".repeat(1_000));
     let mut sent = 0;
     while sent < 10_000_000 && client.try_send(&line).await {
@@ -111,8 +111,8 @@ async fn long_url_gets_414() {
 #[tokio::test]
 async fn ambiguous_body_length_does_not_smuggle_requests() {
     let (service, server) = start().await;
-    let smuggled = "POST /entities/cart/smuggled/checkout HTTP/1.1\r\nhost: a\r\n\r\n";
-    let head = "POST /entities/cart/1/checkout HTTP/1.1\r\nhost: a\r\n";
+    let smuggled = "POST /entities/cart/smuggled/checkout HTTP/1.1\r\nhost: localhost\r\n\r\n";
+    let head = "POST /entities/cart/1/checkout HTTP/1.1\r\nhost: localhost\r\n";
     let both_a = format!(
         "{head}content-length: {}\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n{smuggled}",
         5 + smuggled.len()

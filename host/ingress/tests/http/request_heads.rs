@@ -110,7 +110,7 @@ impl ServerProcess {
     }
 
     async fn serve_other(&mut self) {
-        self.other.send("POST /entities/cart/1/checkout HTTP/1.1\r\nhost: a\r\n\r\n").await;
+        self.other.send("POST /entities/cart/1/checkout HTTP/1.1\r\nhost: localhost\r\n\r\n").await;
         assert_eq!(self.other.response().await.expect("a response").status, 204);
     }
 }

@@ -60,7 +60,7 @@ async fn followed_query_sends_events() {
 async fn follow_quiet(server: &Server) -> Client {
     let mut client = Client::connect(server.address).await;
     client
-        .send("GET /views/quiet/open HTTP/1.1\r\nhost: a\r\naccept: text/event-stream\r\n\r\n")
+        .send("GET /views/quiet/open HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n")
         .await;
     assert_eq!(client.head().await.expect("a response").status, 200);
     let mut event = Vec::new();

@@ -78,6 +78,8 @@ pub struct JournalStatus {
     pub log_segments: usize,
     /// Committed entries that aren't applied yet.
     pub unapplied: usize,
+    /// Whether the log or a store has failed. A full disk doesn't count.
+    pub has_failed: bool,
     /// Error messages for operators; empty if the journal is healthy.
     pub problems: Vec<String>,
 }
@@ -273,6 +275,8 @@ impl Journal {
             log_commits: log.groups_written,
             log_segments: log.segments,
             unapplied: self.0.applier.backlog(),
+            has_failed: log.failure.is_some()
+                || self.0.stores.iter().any(|store| store.failure().is_some()),
             problems: self.problems(),
         }
     }

@@ -205,9 +205,8 @@ impl<G: Guests, C> Engine<G, C> {
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
         self.counters.queries += 1;
-        let result = self.with_active(key, |instance, handle, address| {
-            cx.guests.query(instance, handle, address, &query.name, &query.body)
-        });
+        let result =
+            self.with_active(key, |instance, handle, _| cx.guests.query(instance, handle, query));
         if let Some(Ok(_)) = result {
             self.call_completed(key);
         }
@@ -230,6 +229,9 @@ impl<G: Guests, C> Engine<G, C> {
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
         self.counters.commands += 1;
+        self.counters.messages += u64::from(matches!(command.request_id, RequestId::Message(_)));
+        self.counters.timer_commands +=
+            u64::from(matches!(command.request_id, RequestId::Timer(_)));
         if command.is_deferred {
             let effects = vec![Message::deferred_effect(&command)];
             let accepted = Outcome { effects, ..Outcome::default() };

@@ -53,12 +53,14 @@ fn command(caller: &'static str) -> Inputs<Code, &'static str> {
         trace: None,
         is_deferred: false,
         is_event: false,
+        principal: None,
     };
     request(caller, EntityRequest::Command(command))
 }
 
 fn query(caller: &'static str) -> Inputs<Code, &'static str> {
-    let query = Query { address: address("a"), name: "show".into(), body: Bytes::new() };
+    let query =
+        Query { address: address("a"), name: "show".into(), body: Bytes::new(), principal: None };
     request(caller, EntityRequest::Query(query))
 }
 

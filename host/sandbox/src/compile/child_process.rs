@@ -58,11 +58,10 @@ fn encode_header(
     engine_settings: &EngineSettings,
     limits: &LoadLimits,
 ) -> Result<Vec<u8>, LoadError> {
-    let processors = std::thread::available_parallelism().map_or(1, |count| count.get() as u64);
     let header = RequestHeader {
         engine_settings: engine_settings.clone(),
         memory_bytes_max: limits.compile_memory_bytes_max,
-        processor_seconds_max: (limits.compile_ms_max * processors).div_ceil(1_000).max(1),
+        processor_seconds_max: (limits.compile_ms_max * processors()).div_ceil(1_000).max(1),
         component_bytes: component_bytes as u64,
         artifact_bytes_max: limits.artifact_bytes_max as u64,
     };
@@ -70,6 +69,10 @@ fn encode_header(
         .map_err(|error| LoadError::Host(format!("the request can't be encoded: {error}")))?;
     let length = u32::try_from(header.len()).expect("a header has a few dozen bytes");
     Ok([MAGIC, &length.to_le_bytes()[..], &header].concat())
+}
+
+fn processors() -> u64 {
+    std::thread::available_parallelism().map_or(1, |count| count.get() as u64)
 }
 
 fn read_response(mut stdout: impl Read, artifact_bytes_max: u64) -> io::Result<(u8, Vec<u8>)> {
@@ -131,6 +134,8 @@ struct ChildProcess(Child);
 
 impl ChildProcess {
     fn start(mut command: Command) -> Result<Self, LoadError> {
+        // The node's environment may have secrets. The child can't read the limits of its cgroup itself.
+        command.env_clear().env("RAYON_NUM_THREADS", processors().to_string());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.spawn().map(Self).map_err(|error| {
             let program = command.get_program().display();

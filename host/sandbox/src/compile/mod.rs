@@ -10,6 +10,7 @@
 mod child_process;
 mod compile_lock;
 mod in_process;
+mod isolation;
 mod worker;
 
 use std::{fmt, process::Command, sync::Arc, time::Duration};

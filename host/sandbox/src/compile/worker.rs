@@ -11,6 +11,7 @@ use std::{
 use rustix::process::{Resource, Rlimit, Signal};
 use serde::{Deserialize, Serialize};
 
+use super::isolation::isolate;
 use crate::engine::EngineSettings;
 
 /// The first bytes of a request. They reveal a process that was started by hand.
@@ -67,6 +68,7 @@ fn read_request(input: &mut impl Read) -> io::Result<(RequestHeader, Vec<u8>)> {
     input.take(length.into()).read_to_end(&mut header)?;
     let header: RequestHeader = postcard::from_bytes(&header).map_err(io::Error::other)?;
     limit_process(&header)?;
+    isolate().map_err(io::Error::other)?;
     let mut component = Vec::new();
     input.take(header.component_bytes).read_to_end(&mut component)?;
     if component.len() as u64 != header.component_bytes {

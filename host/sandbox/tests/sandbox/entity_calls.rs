@@ -29,7 +29,7 @@ fn snapshot_restores_the_state_of_applied_events() {
 
     let mut instance = faulty_component().instantiate(&entity_type()).expect("an instance");
     let entity = instance.restore(&id("a"), &state).expect("no fault").expect("no error");
-    assert_eq!(instance.query(&entity, &id("a"), "total", b"").expect("no fault"), Ok(state));
+    assert_eq!(instance.query(&entity, &id("a"), None, "total", b"").expect("no fault"), Ok(state));
     assert_eq!(instance.entities(), 1);
 }
 
@@ -54,7 +54,7 @@ fn entities_in_one_instance_have_separate_states() {
         for (number, (entity, id)) in entities.iter().zip(&ids).enumerate() {
             let body = number.to_string();
             let answer = instance
-                .handle(entity, id, &Sender::Client, "add", body.as_bytes())
+                .handle(entity, id, &Sender::Client, None, "add", body.as_bytes())
                 .expect("no fault");
             let total = answer.expect("no rejection").reply;
             assert_eq!(total, (number as u32 * round).to_string().into_bytes());
@@ -120,7 +120,7 @@ fn entity_handle_of_another_instance_is_rejected() {
     let mut guest = TestGuest::new("a");
     for instance in [&mut empty, &mut guest.instance] {
         let fault = instance
-            .handle(&other.entity, &id("a"), &Sender::Client, "add", b"1")
+            .handle(&other.entity, &id("a"), &Sender::Client, None, "add", b"1")
             .expect_err("a fault");
         assert_eq!(fault, SandboxFault::Host("the entity belongs to another instance".into()));
         instance.release(other.entity).expect_err("a fault");

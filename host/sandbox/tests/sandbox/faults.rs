@@ -226,8 +226,10 @@ fn invalid_results_are_rejected_and_break_no_instance() {
     }
     let fault = guest.ask("reply=1048577").expect_err("a fault");
     assert!(matches!(&fault, SandboxFault::InvalidOutput(_)), "{fault:?}");
-    let answer =
-        guest.instance.handle(&entity, &neighbour, &Sender::Client, "add", b"3").expect("no fault");
+    let answer = guest
+        .instance
+        .handle(&entity, &neighbour, &Sender::Client, None, "add", b"3")
+        .expect("no fault");
     assert_eq!(answer.expect("no rejection").reply, b"3");
 
     // Results at the limits are accepted.

@@ -125,7 +125,14 @@ impl TestGuest {
         command: &str,
         body: &str,
     ) -> Result<Result<Outcome, Rejection>, SandboxFault> {
-        self.instance.handle(&self.entity, &self.id, &Sender::Client, command, body.as_bytes())
+        self.instance.handle(
+            &self.entity,
+            &self.id,
+            &Sender::Client,
+            None,
+            command,
+            body.as_bytes(),
+        )
     }
 
     pub fn act(&mut self, act: &str) -> Result<Result<Outcome, Rejection>, SandboxFault> {
@@ -150,6 +157,6 @@ impl TestGuest {
     }
 
     pub fn ask(&mut self, act: &str) -> Result<Result<Vec<u8>, Rejection>, SandboxFault> {
-        self.instance.query(&self.entity, &self.id, "ask", act.as_bytes())
+        self.instance.query(&self.entity, &self.id, None, "ask", act.as_bytes())
     }
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use stead_model::{Event, Lifecycle, Sender};
+use stead_model::{Event, Lifecycle, Principal, Sender};
 
 use crate::error::CliError;
 
@@ -35,6 +35,8 @@ pub struct CaseStep {
     /// A body that isn't JSON.
     body_text: Option<String>,
     sender: Option<StepSender>,
+    /// The claims of the caller's token.
+    claims: Option<serde_json::Map<String, Value>>,
     /// The time from this step on.
     pub now_ms: Option<u64>,
     pub events: Option<Value>,
@@ -102,6 +104,12 @@ impl Case {
 }
 
 impl CaseStep {
+    pub fn principal(&self) -> Option<std::sync::Arc<Principal>> {
+        let claims = self.claims.clone()?;
+        let subject = claims.get("sub").and_then(Value::as_str).unwrap_or("test").into();
+        Some(Principal { subject, claims: Value::Object(claims).to_string() }.into())
+    }
+
     pub fn body(&self) -> Vec<u8> {
         self.body
             .as_ref()

@@ -142,10 +142,17 @@ impl<'a> Runner<'a> {
         let (Subject { instance, entity, id, .. }, description) =
             (subject, self.component.description());
         if description.command(&step.when).is_some() {
-            return Ok(instance.handle(entity, id, &step.sender()?, &step.when, &step.body()));
+            return Ok(instance.handle(
+                entity,
+                id,
+                &step.sender()?,
+                step.principal().as_ref(),
+                &step.when,
+                &step.body(),
+            ));
         }
         description.query(&step.when).ok_or(CaseFailure::UnknownOperation)?;
-        let reply = instance.query(entity, id, &step.when, &step.body());
+        let reply = instance.query(entity, id, step.principal().as_ref(), &step.when, &step.body());
         Ok(reply.map(|reply| reply.map(|reply| Outcome { reply, ..Outcome::default() })))
     }
 }

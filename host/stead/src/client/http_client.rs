@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
+use hyper_rustls::HttpsConnector;
 use hyper_util::{
     client::legacy::{self, connect::HttpConnector},
     rt::TokioExecutor,
@@ -14,7 +15,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Problem, line_stream::LineStream, upload::Upload};
 use crate::{
-    config::{NodeUrl, duration},
+    config::{NodeUrl, Token, duration},
     error::CliError,
     exit_code::ExitCode,
     output::Progress,
@@ -130,8 +131,10 @@ impl SendError {
 }
 
 /// A client of a node's ingress or admin API, with a connection pool.
+#[derive(Clone)]
 pub struct Client {
-    http: legacy::Client<HttpConnector, Upload>,
+    http: legacy::Client<HttpsConnector<HttpConnector>, Upload>,
+    token: Option<Token>,
     url: NodeUrl,
     timeout: Duration,
     /// The flag and variable that set the URL, for hints.
@@ -144,8 +147,19 @@ impl Client {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        let http = legacy::Client::builder(TokioExecutor::new()).build(connector);
-        Self { http, url, timeout, setting }
+        let http = legacy::Client::builder(TokioExecutor::new())
+            .build(stead_auth::https_connector(connector, url.has_tls()));
+        Self { http, token: None, url, timeout, setting }
+    }
+
+    /// Sends a token with each request.
+    pub fn with_token(self, token: Option<Token>) -> Self {
+        Self { token, ..self }
+    }
+
+    /// A client of the same server that waits at least this long.
+    pub fn with_timeout_min(&self, timeout: Duration) -> Self {
+        Self { timeout: self.timeout.max(timeout), ..self.clone() }
     }
 
     /// Sends a request and reads the response. `action` describes the request in errors.
@@ -203,6 +217,9 @@ impl Client {
             retriable: false,
         })?;
         built.headers_mut().extend(request.headers);
+        built
+            .headers_mut()
+            .extend(self.token.clone().map(|token| (header::AUTHORIZATION, token.0)));
         let response =
             self.http.request(built).await.map_err(|error| self.no_response(&error, exit_code))?;
         if response.status().is_success() {

@@ -112,6 +112,7 @@ impl Problem {
         }
         match self.status {
             StatusCode::NOT_FOUND => ExitCode::NotFound,
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => ExitCode::Unauthorized,
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
                 ExitCode::Unavailable
             }
@@ -124,6 +125,10 @@ impl Problem {
     /// What the user can do, and the members that the message doesn't show.
     fn hints(&self, exit_code: ExitCode) -> Vec<String> {
         let advice = match exit_code {
+            ExitCode::Unauthorized => Some(
+                "STEAD_ADMIN_TOKEN and STEAD_INGRESS_TOKEN set the tokens of operator and caller"
+                    .into(),
+            ),
             ExitCode::Unavailable => Some(match self.retry_after {
                 Some(after) => {
                     format!("this request recorded nothing; retry in {} s", after.as_secs())

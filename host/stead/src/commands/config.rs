@@ -47,7 +47,7 @@ pub fn run(args: &Args) -> Result<(), CliError> {
     for setting in settings {
         table.add_row([
             setting.definition.name(),
-            setting.value.text.clone(),
+            placeholder(setting).unwrap_or(&setting.value.text).to_owned(),
             setting.source.to_string(),
             setting.definition.doc_line(),
         ]);
@@ -55,13 +55,18 @@ pub fn run(args: &Args) -> Result<(), CliError> {
     screen.table(&table)
 }
 
+/// What is shown instead of a secret.
+fn placeholder(setting: &Setting) -> Option<&str> {
+    (setting.definition.is_secret && !setting.value.text.is_empty()).then_some("(hidden)")
+}
+
 /// `value` is a number if the setting has a `unit`, and `text` is as users write it.
 fn setting_json(setting: &Setting) -> Value {
     json!({
         "name": setting.definition.name(),
-        "value": setting.value.json,
+        "value": placeholder(setting).map_or_else(|| setting.value.json.clone(), Value::from),
         "unit": setting.definition.unit,
-        "text": setting.value.text,
+        "text": placeholder(setting).unwrap_or(&setting.value.text),
         "default": setting.definition.default,
         "environment": setting.definition.environment(),
         "source": setting.source.to_json(),

@@ -7,7 +7,7 @@ use stead_model::{EntityType, Manifest, Operation, topic};
 
 use super::{subscriptions::retention, views};
 use crate::{
-    client::{Client, type_path},
+    client::type_path,
     client_flags::{ClientFlags, Session},
     config::NodeUrl,
     error::CliError,
@@ -69,8 +69,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
             (component, find_manifest(args, &directory)?)
         }
     };
-    let timeout = session.settings.timeout.max(DEPLOY_TIMEOUT_MIN);
-    let admin = Client::new(session.settings.admin.clone(), timeout, "--admin or STEAD_ADMIN");
+    let admin = session.admin.with_timeout_min(DEPLOY_TIMEOUT_MIN);
     let deployment = deploy(&admin, &component, &manifest, args.force, &session.screen).await?;
     if session.screen.json {
         return session.screen.json(&deployment.to_json()?);

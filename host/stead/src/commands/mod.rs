@@ -29,6 +29,7 @@ pub mod status;
 pub mod subscriptions;
 pub mod test;
 pub mod timers;
+pub mod token;
 pub mod trace;
 pub mod types;
 pub mod undeploy;

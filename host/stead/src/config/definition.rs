@@ -19,6 +19,8 @@ pub struct Definition {
     pub toml_type: TomlType,
     /// The unit of the JSON value, or empty.
     pub unit: &'static str,
+    /// Whether the value must not be printed.
+    pub is_secret: bool,
     /// A second, shorter environment variable.
     pub environment_alias: Option<&'static str>,
     /// Parses a value and checks its bounds.
@@ -99,6 +101,7 @@ macro_rules! section {
                     default: $default,
                     toml_type: <$kind as $crate::config::value::SettingValue>::TOML_TYPE,
                     unit: <$kind as $crate::config::value::SettingValue>::UNIT,
+                    is_secret: <$kind as $crate::config::value::SettingValue>::IS_SECRET,
                     environment_alias: $crate::config::definition::section!(@alias $($alias)?),
                     parse: |text| {
                         let value = <$kind as $crate::config::value::SettingValue>::parse(text)?;

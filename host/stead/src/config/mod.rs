@@ -28,7 +28,7 @@ pub use node_url::NodeUrl;
 pub use sections::{ClientSection, LogSection};
 pub use settings::{Setting, Settings};
 pub use source::Source;
-pub use value::{Bootstrap, LogFilter, LogFormat};
+pub use value::{Bootstrap, LogFilter, LogFormat, Token};
 
 use crate::error::CliError;
 

@@ -6,7 +6,8 @@ use super::{
     duration,
     sections::{
         AdminSection, ChaosSection, ClusterSection, EgressSection, EntitiesSection, GuestsSection,
-        IngressSection, JournalSection, LogSection, MemorySection, NodeSection, RequestsSection,
+        IngressSection, JournalSection, LogSection, MemorySection, MonitoringSection, NodeSection,
+        RequestsSection,
     },
     settings::Settings,
 };
@@ -17,6 +18,7 @@ pub struct NodeConfig {
     pub node: NodeSection,
     pub ingress: IngressSection,
     pub admin: AdminSection,
+    pub monitoring: MonitoringSection,
     pub cluster: ClusterSection,
     pub requests: RequestsSection,
     pub guests: GuestsSection,
@@ -35,6 +37,7 @@ impl NodeConfig {
             node: NodeSection::from_settings(settings),
             ingress: IngressSection::from_settings(settings),
             admin: AdminSection::from_settings(settings),
+            monitoring: MonitoringSection::from_settings(settings),
             cluster: ClusterSection::from_settings(settings),
             requests: RequestsSection::from_settings(settings),
             guests: GuestsSection::from_settings(settings),

@@ -9,12 +9,22 @@ use super::value::{InvalidValue, SettingValue, TomlType};
 /// The URL of one of a node's HTTP servers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd)]
 pub struct NodeUrl {
+    has_tls: bool,
     authority: String,
     /// A path prefix, for nodes behind a proxy: empty, or `/prefix`.
     prefix: String,
 }
 
 impl NodeUrl {
+    /// Whether the scheme is `https`.
+    pub fn has_tls(&self) -> bool {
+        self.has_tls
+    }
+
+    fn scheme(&self) -> &str {
+        if self.has_tls { "https" } else { "http" }
+    }
+
     /// The host and port.
     pub fn authority(&self) -> &str {
         &self.authority
@@ -24,7 +34,7 @@ impl NodeUrl {
     pub fn with_port(&self, port: u16) -> Self {
         let with_port = self.authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']'));
         let host = with_port.map_or(self.authority.as_str(), |(host, _)| host);
-        Self { authority: format!("{host}:{port}"), prefix: String::new() }
+        Self { has_tls: self.has_tls, authority: format!("{host}:{port}"), prefix: String::new() }
     }
 
     /// The path prefix: empty, or `/prefix`.
@@ -36,7 +46,7 @@ impl NodeUrl {
     pub fn join(&self, path: &str) -> Result<Uri, http::Error> {
         let path = format!("{}{path}", self.prefix);
         Uri::builder()
-            .scheme("http")
+            .scheme(self.scheme())
             .authority(self.authority.as_str())
             .path_and_query(path.as_str())
             .build()
@@ -45,13 +55,13 @@ impl NodeUrl {
 
 impl From<SocketAddr> for NodeUrl {
     fn from(address: SocketAddr) -> Self {
-        Self { authority: address.to_string(), prefix: String::new() }
+        Self { has_tls: false, authority: address.to_string(), prefix: String::new() }
     }
 }
 
 impl fmt::Display for NodeUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "http://{}{}", self.authority, self.prefix)
+        write!(f, "{}://{}{}", self.scheme(), self.authority, self.prefix)
     }
 }
 
@@ -63,8 +73,8 @@ impl SettingValue for NodeUrl {
             Err(format!("invalid URL {text:?}: {reason}; expected http://HOST:PORT").into())
         };
         let url = match text.split_once("://") {
-            Some(("http", _)) => text.to_owned(),
-            Some(("https", _)) => return invalid("https is not supported yet"),
+            Some(("http" | "https", _)) => text.to_owned(),
+
             Some(_) => return invalid("unknown scheme"),
             None => format!("http://{text}"),
         };
@@ -77,7 +87,11 @@ impl SettingValue for NodeUrl {
             return invalid("user names and query strings are not supported");
         }
         let prefix = uri.path().trim_end_matches('/').to_owned();
-        Ok(Self { authority: authority.as_str().to_owned(), prefix })
+        Ok(Self {
+            has_tls: url.starts_with("https:"),
+            authority: authority.as_str().to_owned(),
+            prefix,
+        })
     }
 
     fn to_text(&self) -> String {
@@ -94,6 +108,7 @@ mod tests {
         for (text, url) in [
             ("http://127.0.0.1:8081", "http://127.0.0.1:8081"),
             ("127.0.0.1:8081", "http://127.0.0.1:8081"),
+            ("https://a/", "https://a"),
             ("localhost", "http://localhost"),
             ("http://[::1]:8081/", "http://[::1]:8081"),
             ("http://proxy/stead/", "http://proxy/stead"),
@@ -106,8 +121,7 @@ mod tests {
 
     #[test]
     fn invalid_urls_are_refused() {
-        for text in ["", "https://a", "ftp://a", "http://", "http://u:p@a", "http://a/?x=1", "a b"]
-        {
+        for text in ["", "ftp://a", "http://", "http://u:p@a", "http://a/?x=1", "a b"] {
             assert!(NodeUrl::parse(text).is_err(), "{text:?}");
         }
     }

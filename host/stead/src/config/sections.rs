@@ -2,10 +2,12 @@
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
+use stead_auth::Secret;
+
 use super::{
     ByteSize, NodeUrl,
     definition::section,
-    value::{Bootstrap, LogFilter, LogFormat, Seeds},
+    value::{Bootstrap, LogFilter, LogFormat, Seeds, Token},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -34,6 +36,17 @@ section! {
     IngressSection in "ingress" {
         /// The address to listen on. The default is reachable only from this machine.
         listen: SocketAddr = "127.0.0.1:8080";
+        /// A PEM file with the certificate chain. If it is set, the server accepts only TLS. Changed files
+        /// are reloaded.
+        tls_certificate: Option<PathBuf> = "";
+        /// A PEM file with the certificate's private key.
+        tls_key: Option<PathBuf> = "";
+        /// Host names, separated by commas. Web pages of these hosts may send requests, and clients on this
+        /// machine, such as a proxy, may use them in the header `Host`.
+        allowed_hosts: String = "";
+        /// Whether callers learn why an entity's code has failed. The reason may contain the data of other
+        /// callers. `stead dev` enables it.
+        failure_details: bool = "false";
         /// Maximum number of connections. Further connections get 503 and are closed. An HTTP/2
         /// connection counts as eight, and is closed without a response if there is no room for it.
         /// The limit of open files and `memory.request-heads-max` may allow fewer.
@@ -61,11 +74,21 @@ section! {
 }
 
 section! {
-    /// The HTTP server for operators. It has no access control: anyone who can reach it
-    /// can deploy code and read all data.
+    /// The HTTP server for operators. Clients on other machines need a token: see `stead token`.
     AdminSection in "admin" {
         /// The address to listen on. The default is reachable only from this machine.
         listen: SocketAddr = "127.0.0.1:8081";
+        /// A PEM file with the certificate chain. If it is set, the server accepts only TLS. Changed files
+        /// are reloaded.
+        tls_certificate: Option<PathBuf> = "";
+        /// A PEM file with the certificate's private key.
+        tls_key: Option<PathBuf> = "";
+        /// Host names, separated by commas. Web pages of these hosts may send requests, and clients on this
+        /// machine, such as a proxy, may use them in the header `Host`.
+        allowed_hosts: String = "";
+        /// Whether clients on this machine need no token. Turn it off if a proxy or a sidecar on this
+        /// machine forwards requests, or if other users have access to the machine.
+        trust_loopback: bool = "true";
         /// Maximum number of connections.
         connections_max: u32 = "1024", 1 => 1_000_000;
         /// Maximum size of a deployed component.
@@ -77,12 +100,29 @@ section! {
 }
 
 section! {
+    /// Health checks, metrics and traces.
+    MonitoringSection in "monitoring" {
+        /// The address of a server for `/healthz`, `/readyz` and `/metrics`, which needs no token. Empty for
+        /// none. The admin API has these paths, too.
+        listen: Option<SocketAddr> = "";
+        /// The URL of an OpenTelemetry collector that accepts OTLP over HTTP, as in `http://collector:4318`.
+        /// Empty for none.
+        otlp_endpoint: Option<NodeUrl> = "";
+        /// One in this many requests without the header `traceparent` is exported. 0 means none.
+        trace_one_in: u32 = "0";
+    }
+}
+
+section! {
     /// The cluster that the node belongs to.
     ClusterSection in "cluster" {
         /// Whether the node is part of a cluster. If not, it runs alone.
         enabled: bool = "false";
-        /// The address for traffic between nodes, TCP and UDP. This traffic is not
-        /// authenticated: keep the port within a private network.
+        /// The secret that all nodes share: at least 32 random characters. It encrypts their traffic, and
+        /// signs the tokens of operators. Without it, `listen` and `admin.listen` must be loopback
+        /// addresses. A second secret after a comma is accepted, but not used.
+        secret: Option<Secret> = "";
+        /// The address for traffic between nodes, TCP and UDP.
         listen: SocketAddr = "127.0.0.1:8082";
         /// The address that other nodes use to reach this node, if it differs from `listen`.
         /// Required if `listen` is an unspecified address such as 0.0.0.0.
@@ -91,9 +131,9 @@ section! {
         /// names (`stead-peers:8082`, all A and AAAA records), or SRV records
         /// (`srv:_gossip._udp.stead-peers`). Names without records are looked up again.
         seeds: Seeds = "";
-        /// What a new node does if it finds no cluster: `create` one together with other new
-        /// nodes, or wait until it can `join` one. Set it to `join` once the cluster exists.
-        bootstrap: Bootstrap = "create";
+        /// What a new node does if it finds no cluster: wait until it can `join` one, or `create` one without
+        /// `stead cluster create`. The latter is for tests: nodes that lose their disks create a second cluster.
+        bootstrap: Bootstrap = "join";
         /// How many nodes create the cluster together. Must be the same on all of them, and
         /// at least the number of nodes started.
         expected_nodes: u32 = "1", 1 => 1000;
@@ -102,6 +142,9 @@ section! {
         bootstrap_grace: Duration = "5m", Duration::ZERO => DAY;
         /// The number of replicas of each partition: 1, 3 or 5.
         replicas: u8 = "3", 1 => 5;
+        /// Keeps the cluster's format level from rising above this, so that an upgrade can be rolled back. 0
+        /// means the highest level that the program supports.
+        format_level_max: u16 = "0";
         /// The failure zone of this node. Replicas are spread over zones.
         zone: String = "";
         /// How long a node may be unreachable before its replicas are replaced on other nodes.
@@ -261,6 +304,10 @@ section! {
         admin: NodeUrl = "http://127.0.0.1:8081" also "STEAD_ADMIN";
         /// URL of the node's ingress.
         ingress: NodeUrl = "http://127.0.0.1:8080" also "STEAD_INGRESS";
+        /// The operator's token for the admin API: see `stead token`.
+        admin_token: Option<Token> = "" also "STEAD_ADMIN_TOKEN";
+        /// The caller's token for types that authenticate their callers.
+        ingress_token: Option<Token> = "" also "STEAD_INGRESS_TOKEN";
         /// Timeout of each request.
         timeout: Duration = "30s", Duration::from_millis(10) => 3600 * SECOND;
     }

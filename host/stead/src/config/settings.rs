@@ -4,8 +4,8 @@ use super::{
     definition::{Definition, Section, ValidValue},
     sections::{
         AdminSection, ChaosSection, ClientSection, ClusterSection, EgressSection, EntitiesSection,
-        GuestsSection, IngressSection, JournalSection, LogSection, MemorySection, NodeSection,
-        RequestsSection,
+        GuestsSection, IngressSection, JournalSection, LogSection, MemorySection,
+        MonitoringSection, NodeSection, RequestsSection,
     },
     source::Source,
     value::InvalidValue,
@@ -15,11 +15,12 @@ use super::{
 pub type SectionInfo = (&'static str, &'static [&'static str], &'static [Definition]);
 
 /// All sections, in the order in which they are printed.
-pub const SECTIONS: [SectionInfo; 13] = [
+pub const SECTIONS: [SectionInfo; 14] = [
     info::<NodeSection>(),
     info::<IngressSection>(),
     info::<ClusterSection>(),
     info::<AdminSection>(),
+    info::<MonitoringSection>(),
     info::<RequestsSection>(),
     info::<GuestsSection>(),
     info::<EntitiesSection>(),

@@ -8,6 +8,7 @@ use std::{
 
 use serde_json::{Value, json};
 
+use stead_auth::Secret;
 use stead_cluster::Seed;
 
 use super::{ByteSize, duration};
@@ -50,6 +51,8 @@ pub trait SettingValue: Sized + PartialOrd {
     const TOML_TYPE: TomlType;
     /// The unit of the JSON value, or empty.
     const UNIT: &'static str = "";
+    /// Whether the value must not be printed.
+    const IS_SECRET: bool = false;
 
     /// Parses a value as users write it.
     fn parse(text: &str) -> Result<Self, InvalidValue>;
@@ -175,6 +178,53 @@ impl SettingValue for String {
 
     fn to_text(&self) -> String {
         self.clone()
+    }
+}
+
+/// An empty text means `None`.
+impl<T: SettingValue> SettingValue for Option<T> {
+    const TOML_TYPE: TomlType = TomlType::String;
+    const IS_SECRET: bool = T::IS_SECRET;
+
+    fn parse(text: &str) -> Result<Self, InvalidValue> {
+        (!text.is_empty()).then(|| T::parse(text)).transpose()
+    }
+
+    fn to_text(&self) -> String {
+        self.as_ref().map(T::to_text).unwrap_or_default()
+    }
+}
+
+impl SettingValue for Secret {
+    const TOML_TYPE: TomlType = TomlType::String;
+    const IS_SECRET: bool = true;
+
+    fn parse(text: &str) -> Result<Self, InvalidValue> {
+        text.parse::<Self>().map_err(|error| error.to_string().into())
+    }
+
+    fn to_text(&self) -> String {
+        self.expose()
+    }
+}
+
+/// A bearer token, as the value of the header `Authorization`.
+#[derive(Debug, Clone, PartialEq, PartialOrd)]
+pub struct Token(pub http::HeaderValue);
+
+impl SettingValue for Token {
+    const TOML_TYPE: TomlType = TomlType::String;
+    const IS_SECRET: bool = true;
+
+    fn parse(text: &str) -> Result<Self, InvalidValue> {
+        let mut header = http::HeaderValue::try_from(format!("Bearer {}", text.trim()))
+            .map_err(|_| "the token has control characters")?;
+        header.set_sensitive(true);
+        Ok(Self(header))
+    }
+
+    fn to_text(&self) -> String {
+        String::from_utf8_lossy(self.0.as_bytes()).trim_start_matches("Bearer ").into()
     }
 }
 

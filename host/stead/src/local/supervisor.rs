@@ -151,6 +151,7 @@ impl Supervisor {
         command.arg("--admin-listen").arg(node.admin.to_string());
         let cluster_settings = [
             "cluster.enabled=true".to_owned(),
+            "cluster.bootstrap=create".to_owned(),
             "chaos.enabled=true".to_owned(),
             format!("cluster.listen={}", node.peers),
             format!("cluster.seeds={}", seeds.join(",")),

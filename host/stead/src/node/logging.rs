@@ -6,15 +6,17 @@ use tracing_subscriber::EnvFilter;
 
 use crate::config::{LogFormat, LogSection};
 
-/// Limits openraft to errors, unless the filter names it. Its other lines help only those
-/// who debug openraft.
-fn limit_openraft(filter: &str) -> String {
-    if filter.contains("openraft") { filter.to_owned() } else { format!("{filter},openraft=error") }
+/// The levels of targets that the filter doesn't name. Most lines of openraft help only its developers.
+const DEFAULT_LEVELS: [(&str, &str); 2] = [("openraft", "error"), ("stead::audit", "info")];
+
+fn with_default_levels(filter: &str) -> String {
+    let missing = DEFAULT_LEVELS.iter().filter(|(target, _)| !filter.contains(target));
+    missing.fold(filter.to_owned(), |all, (target, level)| format!("{all},{target}={level}"))
 }
 
 /// Starts the log. A process has one log: further calls change nothing.
 pub fn init(log: &LogSection) {
-    let filter = EnvFilter::try_new(limit_openraft(&log.filter.0))
+    let filter = EnvFilter::try_new(with_default_levels(&log.filter.0))
         .expect("the filter was parsed when the setting was read");
     let color = std::io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());

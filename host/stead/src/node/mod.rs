@@ -1,5 +1,6 @@
 //! The node process: binds its addresses, opens the cluster node, serves until shutdown.
 
+mod listeners;
 pub mod logging;
 mod memory_limit;
 mod open_files_limit;
@@ -11,13 +12,14 @@ use std::{net::SocketAddr, time::Duration};
 
 use futures::FutureExt as _;
 use stead_cluster::{Cluster, ClusterThreads};
-use stead_ingress::{AdminOptions, serve_admin, serve_ingress};
-use tokio::{net::TcpListener, sync::oneshot, task::JoinHandle};
+use stead_ingress::{AdminOptions, serve_admin, serve_ingress, serve_monitoring};
+use tokio::{sync::oneshot, task::JoinHandle};
 
 pub use open_files_limit::raise_open_files_limit;
 pub use parent_death::exit_with_parent;
 pub use shutdown::Shutdown;
 
+use self::listeners::{Listeners, local_address};
 use crate::{config::NodeConfig, error::CliError, runtime};
 
 /// The argument with which a node starts its own binary to compile a component.
@@ -34,17 +36,25 @@ pub struct NodeAddresses {
 
 /// Runs a node until SIGTERM or SIGINT.
 pub fn run(config: NodeConfig) -> Result<(), CliError> {
+    make_new_files_private();
+    let [ingress, admin] = [&config.ingress.tls_certificate, &config.admin.tls_certificate]
+        .map(|certificate| if certificate.is_some() { "https" } else { "http" });
     runtime::multi_thread()?.block_on(async {
         let shutdown = Shutdown::on_signals()?;
         run_until(config, shutdown, |addresses| {
             tracing::info!(
-                "ready: entities at http://{}/entities/, admin API at http://{}/",
+                "ready: entities at {ingress}://{}/entities/, admin API at {admin}://{}/",
                 addresses.ingress,
                 addresses.admin
             );
         })
         .await
     })
+}
+
+/// Lets only this process's user read the files that it creates from now on.
+pub fn make_new_files_private() {
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
 /// Runs a node until `shutdown` is requested. Calls `on_ready` once the node is open.
@@ -55,21 +65,22 @@ pub async fn run_until(
 ) -> Result<(), CliError> {
     let open_files_max = raise_open_files_limit();
     // Bind first: an address in use is then reported before the journal is recovered.
-    let ingress = listen("ingress.listen", config.ingress.listen)?;
-    let admin = listen("admin.listen", config.admin.listen)?;
-    let addresses =
-        NodeAddresses { ingress: local_address(&ingress)?, admin: local_address(&admin)? };
+    let Listeners { ingress, admin, monitoring } = Listeners::bind(&config)?;
+    let addresses = NodeAddresses {
+        ingress: local_address(&ingress.socket)?,
+        admin: local_address(&admin.socket)?,
+    };
     let node_bytes = memory_limit::memory_limit(config.memory.nodes);
     let memory = options::MemoryLimits::new(&config, node_bytes);
     let node_options = options::node(&config, &memory)?;
     let egress = options::egress(&config);
     let cluster_options = options::cluster(&config, addresses.ingress)?;
-    // Both servers accept requests from now on, and answer 503 until the cluster is open. They
+    // The servers accept requests from now on, and answer 503 until the cluster is open. They
     // stop later than the node resigns, so that callers can use it until then.
     let stop_serving = Shutdown::default();
     let (cluster_opened, cluster) = oneshot::channel();
     let cluster = until_open(cluster).boxed().shared();
-    let servers = [
+    let mut servers = vec![
         tokio::spawn(serve_ingress(
             ingress,
             cluster.clone(),
@@ -78,7 +89,7 @@ pub async fn run_until(
         )),
         tokio::spawn(serve_admin(
             admin,
-            cluster,
+            cluster.clone(),
             AdminOptions {
                 ingress_address: Some(addresses.ingress),
                 ..options::admin(&config, &memory, open_files_max)
@@ -86,12 +97,18 @@ pub async fn run_until(
             stop_serving.requested(),
         )),
     ];
+    let service = cluster.map(|cluster| std::sync::Arc::new(cluster) as _).boxed();
+    servers.extend(monitoring.map(|listener| {
+        tokio::spawn(serve_monitoring(listener, service, stop_serving.requested().boxed()))
+    }));
     let runtime = tokio::runtime::Handle::current();
     let open = move || Cluster::open(node_options, egress, cluster_options, &runtime);
     let (cluster, threads) = tokio::task::spawn_blocking(open)
         .await
         .map_err(|error| CliError::failed(format!("could not open the node: {error}")))?
         .map_err(|error| CliError::failed(error.to_string()))?;
+    let exporter = options::exporter(&config, cluster.node().consensus().node_id())
+        .map(stead_telemetry::Exporter::start);
     // Fails only if a server has panicked.
     let _ = cluster_opened.send(cluster.clone());
     on_ready(addresses);
@@ -100,14 +117,18 @@ pub async fn run_until(
         tracing::warn!("could not transfer the leadership of all partitions to other nodes");
     }
     stop_serving.request();
-    stop(cluster, threads, servers, config.node.stop_timeout).await
+    let stopped = stop(cluster, threads, servers, config.node.stop_timeout).await;
+    if let Some(exporter) = exporter {
+        exporter.stop().await;
+    }
+    stopped
 }
 
 /// Finishes accepted requests, then closes all stores.
 async fn stop<Server>(
     cluster: Cluster,
     threads: ClusterThreads,
-    servers: [JoinHandle<Server>; 2],
+    servers: Vec<JoinHandle<Server>>,
     timeout: Duration,
 ) -> Result<(), CliError> {
     for server in servers {
@@ -140,23 +161,4 @@ async fn until_open(cluster: oneshot::Receiver<Cluster>) -> Cluster {
         Ok(cluster) => cluster,
         Err(_) => std::future::pending().await,
     }
-}
-
-fn local_address(listener: &TcpListener) -> Result<SocketAddr, CliError> {
-    listener
-        .local_addr()
-        .map_err(|error| CliError::failed(format!("could not read a socket's address: {error}")))
-}
-
-fn listen(setting: &str, address: SocketAddr) -> Result<TcpListener, CliError> {
-    stead_ingress::listen(address).map_err(|cause| {
-        let error = CliError::failed(format!("{setting}: could not listen on {address}: {cause}"));
-        match cause.kind() {
-            std::io::ErrorKind::AddrInUse => error.hint("is another node running?"),
-            std::io::ErrorKind::PermissionDenied => {
-                error.hint("ports below 1024 need privileges; choose a higher port")
-            }
-            _ => error,
-        }
-    })
 }

@@ -12,19 +12,17 @@ use stead_cluster::{
     SnapshotTransferLimits,
 };
 use stead_ingress::{AdminOptions, BodyLimits, ConnectionLimits, IngressOptions};
+use stead_model::{FormatLevel, NodeId};
 use stead_node::{
     Compiler, EngineConfig, JournalOptions, LoadLimits, NodeOptions, RealDisk, SandboxOptions,
 };
+use stead_telemetry::ExporterOptions;
 
 use super::COMPILE_WORKER;
 use crate::{
     config::{Bootstrap, ByteSize, NodeConfig, duration},
     error::CliError,
 };
-
-/// Limits the version of the protocol between nodes. Not a setting: only tests of rolling
-/// upgrades set this variable.
-const PROTOCOL_VARIABLE: &str = "TEST_STEAD_PROTOCOL_MAX";
 
 /// Options of the ingress.
 pub fn ingress(config: &NodeConfig, memory: &MemoryLimits, open_files_max: u64) -> IngressOptions {
@@ -34,6 +32,7 @@ pub fn ingress(config: &NodeConfig, memory: &MemoryLimits, open_files_max: u64) 
         connections: connections(config, setting, max, open_files_max, heads_bytes_max),
         bodies: bodies(config, memory.bodies_bytes_max),
         requests: config.request_limits(),
+        shows_failure_details: config.ingress.failure_details,
     }
 }
 
@@ -50,6 +49,8 @@ pub fn admin(config: &NodeConfig, memory: &MemoryLimits, open_files_max: u64) ->
         // The other half is for health checks and operators.
         followers_max: count(config.admin.followers_max).min(connections.connections_max / 2),
         connections,
+        secret: config.cluster.secret.clone(),
+        trusts_loopback: config.admin.trust_loopback,
         ..AdminOptions::default()
     }
 }
@@ -90,6 +91,12 @@ pub fn egress(config: &NodeConfig) -> EgressOptions {
     }
 }
 
+/// Options of the export of traces, if there is a collector.
+pub fn exporter(config: &NodeConfig, node: NodeId) -> Option<ExporterOptions> {
+    let url = config.monitoring.otlp_endpoint.as_ref()?.join("/v1/traces").ok()?;
+    Some(ExporterOptions { url, trace_one_in: config.monitoring.trace_one_in, node })
+}
+
 /// Options of the cluster, if `cluster.enabled`. Binds the node's peer address.
 pub fn cluster(
     config: &NodeConfig,
@@ -124,6 +131,7 @@ pub fn cluster(
         gossip_socket: gossip,
         listener: peers,
         addresses: AdvertisedAddresses { gossip: advertised, peer: advertised, ingress },
+        secret: section.secret.clone(),
         seeds: section.seeds.0.clone(),
         expected_nodes: section.expected_nodes,
         may_create: section.bootstrap == Bootstrap::Create,
@@ -138,9 +146,10 @@ pub fn cluster(
             bytes_per_second: section.transfer_rate.0,
             concurrent_max: count(section.transfers_max),
         },
-        protocol_version_max: std::env::var(PROTOCOL_VARIABLE)
-            .ok()
-            .and_then(|max| max.parse().ok()),
+        level_max: match section.format_level_max {
+            0 => FormatLevel::LATEST,
+            max => FormatLevel(max).min(FormatLevel::LATEST),
+        },
         has_fault_injection: config.chaos.enabled,
     }))
 }

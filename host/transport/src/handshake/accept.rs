@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 
-use stead_model::NodeId;
 use tokio::{io::AsyncWriteExt, net::TcpStream};
 
 use super::messages::{HandshakeError, Hello, Response, Welcome};
@@ -30,12 +29,12 @@ pub(crate) async fn accept(
 ) -> Result<ServerConnection, HandshakeError> {
     stream.set_nodelay(true)?;
     let config = &shared.config;
-    let stream = config.security.accept(stream, address).await?;
-    let ByteStream { mut read, mut write, authenticated } = stream;
+    let stream = config.security.accept(stream).await?;
+    let ByteStream { mut read, mut write } = stream;
     let hello = Hello::read(&mut read).await?;
     let refusal =
         |(reason, message)| Refusal { reason, cluster: config.cluster, node: config.node, message };
-    let (version, channel, registration) = match check(shared, &hello, authenticated) {
+    let (version, channel, registration) = match check(shared, &hello) {
         Ok(accepted) => accepted,
         Err(reason) => {
             let refusal = refusal(reason);
@@ -66,7 +65,6 @@ pub(crate) async fn accept(
 fn check(
     shared: &Shared,
     hello: &Hello,
-    authenticated: Option<NodeId>,
 ) -> Result<(u16, Channel, Registration), (RefusalReason, String)> {
     let config = &shared.config;
     let (client, server) = (hello.node.short(), config.node.short());
@@ -100,12 +98,7 @@ fn check(
         let message = format!("node {server} doesn't know channel {}", hello.channel);
         return Err((RefusalReason::UnknownChannel, message));
     };
-    if let Some(authenticated) = authenticated
-        && authenticated != hello.node
-    {
-        let message = format!("node {client} is authenticated as node {}", authenticated.short());
-        return Err((RefusalReason::NotAuthenticated, message));
-    }
+
     let registration = shared.clients.register(hello.node, hello.epoch, channel, hello.connection);
     match registration {
         Ok(registration) => Ok((version, channel, registration)),

@@ -33,18 +33,14 @@ pub(crate) async fn connect(
 ) -> Result<ClientConnection, DisconnectReason> {
     let timing = &shared.config.timing;
     let timed_out = |timeout: Duration| DisconnectReason::ConnectTimeout { address, timeout };
-    let stream = timeout(timing.connect_timeout, open_stream(shared, server, address));
+    let stream = timeout(timing.connect_timeout, open_stream(shared, address));
     let stream = stream.await.map_err(|_| timed_out(timing.connect_timeout))??;
     let connection =
         timeout(timing.handshake_timeout, greet(shared, stream, server, address, channel));
     connection.await.map_err(|_| timed_out(timing.handshake_timeout))?
 }
 
-async fn open_stream(
-    shared: &Shared,
-    server: NodeId,
-    address: SocketAddr,
-) -> Result<ByteStream, DisconnectReason> {
+async fn open_stream(shared: &Shared, address: SocketAddr) -> Result<ByteStream, DisconnectReason> {
     let stream = TcpStream::connect(address).await.map_err(|error| {
         let cause = error.to_string();
         match error.kind() {
@@ -55,7 +51,7 @@ async fn open_stream(
         }
     })?;
     stream.set_nodelay(true).map_err(HandshakeError::Io)?;
-    Ok(shared.config.security.connect(stream, server).await.map_err(HandshakeError::Io)?)
+    Ok(shared.config.security.connect(stream).await.map_err(HandshakeError::Io)?)
 }
 
 async fn greet(
@@ -67,7 +63,7 @@ async fn greet(
 ) -> Result<ClientConnection, DisconnectReason> {
     let config = &shared.config;
     let limits = config.limits.get(channel);
-    let ByteStream { mut read, mut write, authenticated } = stream;
+    let ByteStream { mut read, mut write } = stream;
     let hello = Hello {
         protocol: config.protocol,
         cluster: config.cluster,
@@ -84,10 +80,8 @@ async fn greet(
         Response::Welcome(welcome) => welcome,
         Response::Refused(refusal) => return Err(DisconnectReason::Refused(refusal)),
     };
-    for expected in [Some(server), authenticated].into_iter().flatten() {
-        if welcome.node != expected {
-            return Err(DisconnectReason::WrongNode { address, expected, found: welcome.node });
-        }
+    if welcome.node != server {
+        return Err(DisconnectReason::WrongNode { address, expected: server, found: welcome.node });
     }
     check(shared, &welcome)?;
     let payload_max = limits.payload_bytes_max.min(welcome.payload_bytes_max);

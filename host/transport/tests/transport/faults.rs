@@ -5,7 +5,6 @@ use std::{
     collections::VecDeque,
     future::Future,
     io,
-    net::SocketAddr,
     ops::Range,
     pin::Pin,
     sync::{Arc, Mutex},
@@ -13,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use stead_model::{NodeId, Random};
+use stead_model::Random;
 use stead_transport::{
     ByteStream, ConnectionSecurity, PlainTcp, ReadHalf, StreamFuture, TransportConfig, WriteHalf,
 };
@@ -168,21 +167,21 @@ impl FaultySecurity {
         Box::pin(async move {
             let stream = stream.await?;
             let Some(faults) = (self.0)() else { return Ok(stream) };
-            let ByteStream { read, write, authenticated } = stream;
+            let ByteStream { read, write } = stream;
             let read = Box::new(FaultyRead::new(read, faults.clone()));
             let write = Box::new(FaultyWrite::new(write, faults));
-            Ok(ByteStream { read, write, authenticated })
+            Ok(ByteStream { read, write })
         })
     }
 }
 
 impl ConnectionSecurity for FaultySecurity {
-    fn connect(&self, stream: TcpStream, peer: NodeId) -> StreamFuture<'_> {
-        self.wrap(PlainTcp.connect(stream, peer))
+    fn connect(&self, stream: TcpStream) -> StreamFuture<'_> {
+        self.wrap(PlainTcp.connect(stream))
     }
 
-    fn accept(&self, stream: TcpStream, from: SocketAddr) -> StreamFuture<'_> {
-        self.wrap(PlainTcp.accept(stream, from))
+    fn accept(&self, stream: TcpStream) -> StreamFuture<'_> {
+        self.wrap(PlainTcp.accept(stream))
     }
 }
 

@@ -1,12 +1,11 @@
 //! Handshakes: which connections are accepted, and which are refused.
 
-use std::{io::Write, net::SocketAddr, net::TcpStream, sync::Arc, time::Duration};
+use std::{io::Write, net::TcpStream, sync::Arc, time::Duration};
 
 use stead_model::{ClusterId, NodeId};
 use stead_transport::{
-    ByteStream, Channel, ConnectionSecurity, DisconnectKind, DisconnectReason,
-    PROTOCOL_VERSION_MAX, PROTOCOL_VERSION_MIN, PeerEvent, PlainTcp, ProtocolVersions, Refusal,
-    RefusalReason, StreamFuture, TransportConfig,
+    Channel, DisconnectKind, DisconnectReason, MutualTls, PeerEvent, ProtocolVersions, Refusal,
+    RefusalReason, TransportConfig,
 };
 
 use crate::support::{CLUSTER, Node, config, echo, listener, number, start, until};
@@ -67,7 +66,7 @@ async fn nodes_use_the_newest_common_version() {
             }
         }
     }
-    let (old, new, next) = ((1, 1), (PROTOCOL_VERSION_MIN, PROTOCOL_VERSION_MAX), (2, 3));
+    let (old, new, next) = ((1, 1), (1, 2), (2, 3));
     for (a, b, expected) in
         [(old, old, 1), (new, old, 1), (old, new, 1), (new, new, 2), (new, next, 2), (next, new, 2)]
     {
@@ -178,31 +177,30 @@ async fn server_of_another_protocol_is_unreachable() {
     assert_eq!(kind, DisconnectKind::ProtocolError, "{reason}");
 }
 
-/// Authenticates every client as this node.
-struct AuthenticatesAs(NodeId);
-
-impl ConnectionSecurity for AuthenticatesAs {
-    fn connect(&self, stream: tokio::net::TcpStream, peer: NodeId) -> StreamFuture<'_> {
-        PlainTcp.connect(stream, peer)
-    }
-
-    fn accept(&self, stream: tokio::net::TcpStream, from: SocketAddr) -> StreamFuture<'_> {
-        let authenticated = Some(self.0);
-        Box::pin(
-            async move { Ok(ByteStream { authenticated, ..PlainTcp.accept(stream, from).await? }) },
-        )
+/// A node with one secret for each letter.
+fn with_secrets(node: u128, letters: &str) -> TransportConfig {
+    let secrets: Vec<_> = letters.chars().map(|letter| letter.to_string().repeat(32)).collect();
+    match secrets.join(",").parse() {
+        Ok(secret) => {
+            TransportConfig { security: Arc::new(MutualTls::new(&secret)), ..config(node) }
+        }
+        Err(_) => config(node),
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn client_must_be_the_authenticated_node() {
-    let mut server = config(2);
-    server.security = Arc::new(AuthenticatesAs(NodeId(9)));
-    assert_eq!(refusal(config(1), server).await.reason, RefusalReason::NotAuthenticated);
-    let mut server = config(2);
-    server.security = Arc::new(AuthenticatesAs(NodeId(1)));
-    let server = start(server, echo);
-    let mut client = start(config(1), echo);
-    client.add_peer(&server);
-    client.connected(server.id).await;
+async fn each_side_must_accept_the_others_secret() {
+    let accepted = [("a", "a"), ("ab", "a"), ("ba", "ab"), ("b", "ba")];
+    let refused = [("a", "b"), ("ba", "a"), ("a", "ba"), ("", "a"), ("a", "")];
+    for secrets in accepted.into_iter().chain(refused) {
+        let server = start(with_secrets(2, secrets.1), echo);
+        let mut client = start(with_secrets(1, secrets.0), echo);
+        client.add_peer(&server);
+        if accepted.contains(&secrets) {
+            client.connected(server.id).await;
+        } else {
+            client.unreachable(server.id).await;
+            assert_eq!(server.transport.client_connections(), 0, "{secrets:?}");
+        }
+    }
 }

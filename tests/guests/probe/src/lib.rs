@@ -76,7 +76,9 @@ impl Probe {
             Sender::Timer(name) => format!("timer:{name}"),
             Sender::Response => "response:".into(),
         };
-        format!("{}/{} {} {sender}", ctx.entity_type(), ctx.id(), ctx.now_ms())
+        let (subject, claims) =
+            (ctx.subject().unwrap_or_default(), ctx.claims::<serde_json::Value>().expect("JSON"));
+        format!("{}/{} {} {sender}{subject} {claims}", ctx.entity_type(), ctx.id(), ctx.now_ms())
     }
 
     #[command]

@@ -31,8 +31,14 @@ fn requests() -> Vec<Request> {
             }),
             is_deferred: true,
             is_event: false,
+            principal: None,
         }),
-        Request::Query(Query { address: address(), name: "n".into(), body: Bytes::new() }),
+        Request::Query(Query {
+            address: address(),
+            name: "n".into(),
+            body: Bytes::new(),
+            principal: None,
+        }),
         Request::Events { address: address(), from: 1, to: 300, count_max: 7 },
         Request::DeferredCommand {
             address: address(),
@@ -91,6 +97,7 @@ fn requests() -> Vec<Request> {
             group: "a/g".into(),
             acknowledgements: vec![Acknowledgement { ack_id, rejection: Some("no".into()) }],
         },
+        Request::FormatLevel,
     ]
 }
 
@@ -152,6 +159,7 @@ fn responses() -> Vec<Response> {
             cloud_event: "{}".into(),
         }]),
         Response::Acknowledged(300),
+        Response::FormatLevel(Default::default()),
     ]
 }
 

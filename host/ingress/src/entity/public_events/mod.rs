@@ -18,8 +18,9 @@ use self::{
     event_stream::{EventStream, Positions, no_public_events, public_events},
     recent_events::query,
 };
-use super::{Ingress, ingress_body::IngressBody, target};
+use super::{Ingress, access::SharedData, ingress_body::IngressBody, target};
 use crate::{
+    bearer_token,
     problem::Problem,
     query_pairs,
     server_sent_events::{self, ServerSentEvent},
@@ -43,7 +44,7 @@ pub fn type_in_path(path: &str) -> Option<&str> {
 
 /// Sends the events of a type until the client leaves.
 pub async fn follow<B>(
-    ingress: &Ingress,
+    ingress: &Arc<Ingress>,
     request: &Request<B>,
     entity_type: &str,
 ) -> Result<Response<IngressBody>, Problem> {
@@ -59,6 +60,8 @@ pub async fn follow<B>(
     let entity_type =
         name.parse().ok().filter(|entity_type| public_events(&**service, entity_type).is_some());
     let entity_type: EntityType = entity_type.ok_or_else(|| no_public_events(&name))?;
+    let data = SharedData::Events(entity_type.clone());
+    data.authorize(ingress, bearer_token::find(request.headers())).await?;
     let permit = Arc::clone(&ingress.event_followers).try_acquire_owned().map_err(|_| {
         let detail = "too many clients follow events on this node";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-followers", detail)
@@ -83,7 +86,10 @@ pub async fn follow<B>(
         let _ = &permit;
         event
     });
-    let response = server_sent_events::response(Box::pin(events), ingress.phase.clone());
+    let response = server_sent_events::response(
+        data.while_authorized(ingress, request.headers(), Box::pin(events)),
+        ingress.phase.clone(),
+    );
     Ok(response.map(IngressBody::Streamed))
 }
 

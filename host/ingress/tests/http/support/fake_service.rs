@@ -618,6 +618,7 @@ impl Service for FakeService {
             log_entries: 2,
             log_fsyncs: 0,
             cpu_time_us: 0,
+            ..NodeStatus::default()
         }
     }
 

@@ -219,11 +219,17 @@ impl Harness {
             trace: None,
             is_deferred: false,
             is_event: false,
+            principal: None,
         }))
     }
 
     pub fn query(&mut self, id: &str) -> Caller {
-        let query = Query { address: address(id), name: "show".into(), body: Bytes::new() };
+        let query = Query {
+            address: address(id),
+            name: "show".into(),
+            body: Bytes::new(),
+            principal: None,
+        };
         self.request(EntityRequest::Query(query))
     }
 

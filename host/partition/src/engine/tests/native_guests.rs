@@ -7,7 +7,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
-use stead_model::{Address, Command, Effect, Event, Lifecycle, Outcome, Rejection};
+use stead_model::{Address, Command, Effect, Event, Lifecycle, Outcome, Query, Rejection};
 
 use crate::{GuestFault, Guests};
 
@@ -251,9 +251,7 @@ impl Guests for NativeGuests {
         &mut self,
         instance: &mut Instance,
         entity: &mut u32,
-        _: &Address,
-        _: &str,
-        _: &[u8],
+        _: &Query,
     ) -> Result<Result<Vec<u8>, Rejection>, GuestFault> {
         instance.assert_usable();
         let state = &instance.entities[entity];

@@ -137,6 +137,9 @@ fn measure_entities(
     session: &Session,
 ) -> Result<EntityReport, CliError> {
     let url = &session.settings.ingress;
+    if url.has_tls() {
+        return Err(CliError::usage("`stead bench` needs an ingress without TLS"));
+    }
     let target = Target { address: resolve(url)?, authority: url.authority().to_owned() };
     if let Some(prepare) = &args.prepare {
         prepare_entities(args, name, prepare, &target, session)?;

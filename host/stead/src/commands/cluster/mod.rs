@@ -1,12 +1,13 @@
-//! `stead cluster`: shows the status of the cluster, and recovers it from lost majorities.
+//! `stead cluster`: creates the cluster, shows its status, and recovers it from lost majorities.
 
+mod create;
 mod recover;
 mod status;
 mod warnings;
 
 use crate::error::CliError;
 
-/// Show the status of the cluster, or recover from a lost majority.
+/// Create the cluster, show its status, or recover from a lost majority.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -16,6 +17,8 @@ pub struct Args {
 /// Operations on the cluster.
 #[derive(Debug, clap::Subcommand)]
 enum ClusterCommand {
+    #[command(alias = "found")]
+    Create(create::Args),
     Status(status::Args),
     Recover(recover::Args),
 }
@@ -24,6 +27,7 @@ impl Args {
     /// Whether `--json` was given.
     pub fn json_output(&self) -> bool {
         match &self.command {
+            ClusterCommand::Create(args) => args.client.json,
             ClusterCommand::Status(args) => args.client.json,
             ClusterCommand::Recover(args) => args.client.json,
         }
@@ -33,6 +37,7 @@ impl Args {
 /// Runs the subcommand.
 pub async fn run(args: &Args) -> Result<(), CliError> {
     match &args.command {
+        ClusterCommand::Create(args) => create::run(args).await,
         ClusterCommand::Status(args) => status::run(args).await,
         ClusterCommand::Recover(args) => recover::run(args).await,
     }

@@ -55,7 +55,9 @@ fn print_status(
     is_terminal: bool,
 ) -> Result<(), CliError> {
     match &status.cluster {
-        Some(cluster) => screen.line(format!("cluster {cluster}"))?,
+        Some(cluster) => {
+            screen.line(format!("cluster {cluster}, format level {}", status.format_level))?
+        }
         None => return screen.line("the node is not in a cluster, or has not joined it yet"),
     }
     screen.table(&node_table(status))?;

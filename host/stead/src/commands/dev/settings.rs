@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Shows warnings, and everything that entity code logs.
-const LOG_FILTER: &str = "warn,stead::guest=trace";
+const LOG_FILTER: &str = "warn,stead::guest=trace,stead::audit=off";
 
 /// Reads the configuration like `stead node`, but with a data directory, free ports and a log
 /// filter for development. `temporary` is the data directory unless `--keep` sets it.
@@ -33,6 +33,7 @@ pub fn node_config(args: &Args, temporary: Option<&Path>) -> Result<NodeConfig, 
     if loaded.settings.is_default("log", "filter") {
         config.log.filter = LogFilter(LOG_FILTER.into());
     }
+    config.ingress.failure_details |= loaded.settings.is_default("ingress", "failure_details");
     if args.ingress_listen.is_none() {
         config.ingress.listen = available_address(config.ingress.listen);
     }

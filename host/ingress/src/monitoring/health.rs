@@ -1,4 +1,6 @@
-//! Liveness and readiness checks, and the node's status.
+//! Liveness and readiness checks.
+
+use std::sync::Arc;
 
 use axum::{
     Json,
@@ -6,12 +8,10 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
-use http::{Request, StatusCode};
+use http::{Request, StatusCode, Uri};
 use hyper::body::Incoming;
 use serde_json::{Value, json};
-use stead_api::NodeStatus;
-
-use super::AdminState;
+use stead_api::{NodeStatus, Service};
 
 /// `GET /healthz`: succeeds as long as the process responds. A full disk, for example, doesn't
 /// count: a restart would not help.
@@ -19,15 +19,22 @@ pub async fn alive() -> Json<Value> {
     Json(json!({ "alive": true }))
 }
 
-/// `GET /readyz`: whether the node accepts requests, and if not, why.
-pub async fn ready(State(admin): State<AdminState>) -> (StatusCode, Json<Value>) {
-    let NodeStatus { ready, problems, .. } = admin.service.node_status();
+/// `GET /readyz`: whether the node accepts requests, and if not, why. With `?replicated`, a new node is ready only
+/// when it has its replicas.
+pub async fn ready(State(service): State<Arc<dyn Service>>, uri: Uri) -> (StatusCode, Json<Value>) {
+    let NodeStatus { mut ready, mut problems, .. } = service.node_status();
+    if ready && uri.query() == Some("replicated") && service.awaits_replicas().await {
+        ready = false;
+        problems.push(
+            "this node is new, and replicas are still missing; see `stead cluster status`".into(),
+        );
+    }
     let status = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (status, Json(json!({ "ready": ready, "problems": problems })))
 }
 
 /// Responds to health checks while the node is starting.
-pub fn starting(request: &Request<Incoming>) -> Option<Response<Body>> {
+pub fn respond_while_starting(request: &Request<Incoming>) -> Option<Response<Body>> {
     match (request.method(), request.uri().path()) {
         (&http::Method::GET, "/healthz") => Some(Json(json!({ "alive": true })).into_response()),
         (&http::Method::GET, "/readyz") => {
@@ -37,22 +44,4 @@ pub fn starting(request: &Request<Incoming>) -> Option<Response<Body>> {
         }
         _ => None,
     }
-}
-
-/// The status of the service, and the address at which it is served.
-#[derive(serde::Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct StatusResponse {
-    #[serde(flatten)]
-    status: NodeStatus,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    ingress_address: Option<std::net::SocketAddr>,
-}
-
-/// `GET /status`.
-pub async fn status(State(admin): State<AdminState>) -> Json<StatusResponse> {
-    Json(StatusResponse {
-        status: admin.service.node_status(),
-        ingress_address: admin.options.ingress_address,
-    })
 }

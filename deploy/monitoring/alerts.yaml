@@ -1,0 +1,66 @@
+# Alert rules for Prometheus. They expect a scrape job named stead.
+groups:
+  - name: stead
+    rules:
+      - alert: SteadNodeDown
+        expr: up{job="stead"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} doesn't respond. Check its process and its log."
+      - alert: SteadPartitionsUnavailable
+        expr: max by (job) (stead_cluster_leaderless_partitions) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions accept no requests. `stead cluster status` names the missing nodes."
+      - alert: SteadUnderReplicated
+        expr: max by (job) (stead_cluster_under_replicated_partitions) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions lack a replica. Remove no node; restart the missing node, or add one."
+      - alert: SteadDiskAlmostFull
+        expr: stead_disk_free_bytes / stead_disk_bytes < 0.2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Add disk space to {{ $labels.instance }}. Kubernetes evicts pods before a disk is full."
+      - alert: SteadNodeHasProblems
+        expr: stead_problems > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "`stead status` lists the problems of {{ $labels.instance }}."
+      - alert: SteadServerErrors
+        expr: >-
+          sum by (job, type) (rate(stead_request_duration_seconds_count{status=~"5.."}[5m]))
+          / sum by (job, type) (rate(stead_request_duration_seconds_count[5m])) > 0.01
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "More than 1 % of the requests to {{ $labels.type }} fail. See the nodes' logs."
+      - alert: SteadSlowRequests
+        expr: histogram_quantile(0.99, sum by (job, type, le) (rate(stead_request_duration_seconds_bucket[5m]))) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "More than 1 % of the requests to {{ $labels.type }} are slow. Check queues, processors and disks."
+      - alert: SteadGuestFaults
+        expr: sum by (job) (increase(stead_guest_faults_total[10m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The code of an entity has failed. Search the nodes' logs for `incident`."
+      - alert: SteadDeadLetters
+        expr: max by (job) (stead_cluster_dead_letters) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages wait for an operator. See `stead dead-letters`."
+      - alert: SteadSubscriptionLags
+        expr: max by (job, subscription) (stead_cluster_subscription_lag_seconds) > 10
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subscription }} is behind. See `stead subscriptions`."

@@ -1,0 +1,152 @@
+//! Verifies the tokens of an entity type's callers.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+};
+
+use jsonwebtoken::{Validation, get_current_timestamp};
+use ring::digest::{SHA256, digest};
+use serde_json::{Map, Value};
+use stead_model::{Authentication, Principal, RequestId};
+
+use crate::{
+    jwt::{self, TokenError},
+    key_set::KeySet,
+};
+
+/// How much the clocks of issuer and node may differ.
+const CLOCK_SKEW_S: u64 = 30;
+/// How long a token is accepted before its signature is verified again.
+const CACHE_LIFETIME_S: u64 = 10;
+/// The size of all cached tokens of a type.
+const CACHE_BYTES_MAX: usize = 4 << 20;
+
+/// Verifies tokens by the settings of one type.
+pub struct CallerTokens {
+    settings: Authentication,
+    /// Loaded when the first token arrives.
+    keys: OnceLock<KeySet>,
+    cache: Mutex<TokenCache>,
+}
+
+/// A caller with a valid token.
+#[derive(Debug, Clone)]
+pub struct VerifiedCaller {
+    /// What the entity learns about the caller.
+    pub principal: Arc<Principal>,
+    /// Whether the token has the type's `read-scope`.
+    pub has_read_scope: bool,
+    /// A hash of issuer and subject.
+    identity: u128,
+    expires_at_s: u64,
+}
+
+/// The tokens that were verified lately.
+#[derive(Default)]
+struct TokenCache {
+    callers: HashMap<Box<str>, VerifiedCaller>,
+    bytes: usize,
+    created_at_s: u64,
+}
+
+impl CallerTokens {
+    /// Loads nothing yet.
+    #[must_use]
+    pub fn new(settings: Authentication) -> Self {
+        Self { settings, keys: OnceLock::new(), cache: Mutex::default() }
+    }
+
+    /// The settings from the type's manifest.
+    pub fn settings(&self) -> &Authentication {
+        &self.settings
+    }
+
+    /// Checks a token's signature, issuer, audience and times.
+    ///
+    /// # Errors
+    /// See [`TokenError`].
+    pub async fn verify(&self, token: &str) -> Result<VerifiedCaller, TokenError> {
+        let now_s = get_current_timestamp();
+        if let Some(caller) =
+            self.cache(now_s).callers.get(token).filter(|caller| now_s < caller.expires_at_s)
+        {
+            return Ok(caller.clone());
+        }
+        let keys = self.keys.get_or_init(|| KeySet::start(&self.settings.jwks));
+        let claims = match self.claims(token, keys) {
+            // The issuer may have a new key.
+            Err(TokenError::Signature | TokenError::KeysUnavailable) => {
+                Box::pin(keys.reload()).await;
+                self.claims(token, keys)?
+            }
+            claims => claims?,
+        };
+        let caller = self.caller(claims)?;
+        let mut cache = self.cache(now_s);
+        if cache.bytes + token.len() <= CACHE_BYTES_MAX {
+            cache.bytes += token.len();
+            cache.callers.insert(token.into(), caller.clone());
+        }
+        Ok(caller)
+    }
+
+    fn cache(&self, now_s: u64) -> MutexGuard<'_, TokenCache> {
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if now_s.abs_diff(cache.created_at_s) >= CACHE_LIFETIME_S {
+            *cache = TokenCache { created_at_s: now_s, ..TokenCache::default() };
+        }
+        cache
+    }
+
+    fn claims(&self, token: &str, keys: &KeySet) -> Result<Map<String, Value>, TokenError> {
+        // No critical extension is supported.
+        let header = jsonwebtoken::decode_header(token)
+            .ok()
+            .filter(|header| header.crit.is_none())
+            .ok_or(TokenError::Malformed)?;
+        let mut validation = Validation::new(header.alg);
+        validation.set_required_spec_claims(&["iss", "aud", "sub", "exp"]);
+        validation.set_issuer(&[&self.settings.issuer]);
+        validation.set_audience(&[&self.settings.audience]);
+        (validation.validate_nbf, validation.leeway) = (true, CLOCK_SKEW_S);
+        let keys = keys.keys().ok_or(TokenError::KeysUnavailable)?;
+        let candidates = keys
+            .iter()
+            .filter(|key| header.kid.is_none() || key.id.is_none() || key.id == header.kid);
+        jwt::verify(token, candidates.map(|key| &key.key), &validation)
+    }
+
+    fn caller(&self, claims: Map<String, Value>) -> Result<VerifiedCaller, TokenError> {
+        let text = |name| claims.get(name).and_then(Value::as_str).unwrap_or_default();
+        let subject = text("sub").to_owned();
+        // An entity in C would see only the part before a null character.
+        if subject.is_empty() || subject.contains(char::is_control) {
+            return Err(TokenError::Claim("sub".into()));
+        }
+        Ok(VerifiedCaller {
+            has_read_scope: text("scope").split(' ').any(|scope| scope == self.settings.read_scope),
+            identity: hash(&format!("{subject}\n{}", self.settings.issuer)),
+            expires_at_s: claims.get("exp").and_then(Value::as_u64).unwrap_or_default(),
+            principal: Arc::new(Principal { subject, claims: Value::Object(claims).to_string() }),
+        })
+    }
+}
+
+impl VerifiedCaller {
+    /// The id under which this caller's request is recorded. So no other caller can get the reply, or occupy the id.
+    #[must_use]
+    pub fn scoped_request_id(&self, id: &RequestId) -> RequestId {
+        let scoped = hash(&format!("{:x} {id}", self.identity));
+        match id.generated_at() {
+            Some(time) => RequestId::generate(time, scoped),
+            None => RequestId::Caller(format!("{scoped:032x}").into()),
+        }
+    }
+}
+
+fn hash(text: &str) -> u128 {
+    u128::from_be_bytes(
+        *digest(&SHA256, text.as_bytes()).as_ref().first_chunk().expect("SHA-256 has 32 bytes"),
+    )
+}

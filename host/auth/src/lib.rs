@@ -1,0 +1,20 @@
+//! Authentication of nodes, operators, callers and HTTPS servers.
+//!
+//! The keys of nodes and the tokens of operators are derived from the cluster's [`Secret`]. Callers get their tokens from
+//! an identity provider, and [`CallerTokens`] verifies them with its public keys.
+#![forbid(unsafe_code)]
+
+mod caller_tokens;
+mod cipher;
+mod https;
+mod jwt;
+mod key_set;
+mod operator_token;
+mod secret;
+
+pub use caller_tokens::{CallerTokens, VerifiedCaller};
+pub use cipher::Cipher;
+pub use https::{crypto_provider, https_connector};
+pub use jwt::TokenError;
+pub use operator_token::{OperatorToken, Role};
+pub use secret::{InvalidSecret, KeyPurpose, Secret};

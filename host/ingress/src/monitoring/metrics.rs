@@ -1,0 +1,161 @@
+//! `GET /metrics`, in the format OpenMetrics. Each scrape converts the present status of node and cluster.
+
+use std::{
+    sync::{Arc, atomic::AtomicU64},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use axum::{extract::State, response::IntoResponse};
+use http::header::CONTENT_TYPE;
+use prometheus_client::{
+    encoding::text,
+    metrics::{
+        counter::ConstCounter,
+        family::Family,
+        gauge::{ConstGauge, Gauge},
+    },
+    registry::Registry,
+};
+use stead_api::{ClusterStatus, NodeLiveness, NodeStatus, Service, SubscriptionStatus, ViewStatus};
+use tokio::time::timeout;
+
+use super::request_metrics;
+
+/// How long a scrape waits for other nodes. Then their metrics are omitted.
+const CLUSTER_TIMEOUT: Duration = Duration::from_millis(1_500);
+const DEAD_LETTERS_MAX: usize = 100;
+
+type Gauges = Family<[(&'static str, String); 1], Gauge<f64, AtomicU64>>;
+
+pub async fn scrape(State(service): State<Arc<dyn Service>>) -> impl IntoResponse {
+    let (cluster, subscriptions, dead_letters) = tokio::join!(
+        timeout(CLUSTER_TIMEOUT, service.cluster_status()),
+        timeout(CLUSTER_TIMEOUT, service.subscriptions()),
+        timeout(CLUSTER_TIMEOUT, service.dead_letters(None, DEAD_LETTERS_MAX)),
+    );
+    let mut metrics = Metrics(Registry::with_prefix("stead"));
+    request_metrics::register(&mut metrics.0);
+    metrics.add_node(&service.node_status());
+    metrics.add_views(&service.views());
+    if let Ok(cluster) = cluster {
+        metrics.add_cluster(&cluster);
+    }
+    if let Ok(Ok(subscriptions)) = subscriptions {
+        metrics.add_subscriptions(&subscriptions);
+    }
+    if let Ok(Ok(letters)) = dead_letters {
+        metrics.gauge(
+            "cluster_dead_letters",
+            &format!("Dead letters, counted up to {DEAD_LETTERS_MAX}"),
+            letters.len() as u64,
+        );
+    }
+    let mut body = String::new();
+    text::encode(&mut body, &metrics.0).expect("writing to a string can't fail");
+    ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], body)
+}
+
+struct Metrics(Registry);
+
+impl Metrics {
+    fn add_node(&mut self, node: &NodeStatus) {
+        self.gauge("ready", "1 if the node accepts requests", node.ready.into());
+        self.gauge("problems", "Problems that `stead status` lists", node.problems.len() as u64);
+        self.gauge("active_entities", "Entities in memory", node.active_entities);
+        self.gauge("queued_requests", "Requests in mailboxes", node.queued_requests);
+        self.gauge("pending_messages", "Messages without a result", node.pending_messages);
+        self.gauge("unapplied_entries", "Committed entries that wait", node.unapplied_entries);
+        self.gauge("guest_memory_bytes", "Memory of all instances", node.guest_memory_bytes);
+        self.gauge("resident_bytes", "Memory of the process", node.resident_bytes);
+        self.gauge("journal_bytes", "Size of log and stores", node.journal_bytes);
+        self.gauge("disk_bytes", "Size of the data's file system", node.disk_bytes);
+        self.gauge("disk_free_bytes", "Space left on that file system", node.disk_free_bytes);
+        self.counter("commands", "Commands from all senders", node.commands);
+        self.counter("messages", "Commands from entities and subscriptions", node.messages);
+        self.counter("timer_commands", "Commands from timers", node.timer_commands);
+        self.counter("queries", "Queries handled", node.queries);
+        self.counter("events", "Events recorded", node.events);
+        self.counter("rejections", "Calls that entities rejected", node.rejections);
+        self.counter("guest_faults", "Failures of entities' code", node.faults);
+        self.counter("activations", "Entities loaded into memory", node.activations);
+        self.counter("replayed_events", "Events replayed by activations", node.replayed_events);
+        self.counter("snapshots", "Snapshots of entities", node.snapshots);
+        self.counter("log_entries", "Entries proposed as a leader", node.log_entries);
+        self.counter("log_fsyncs", "Writes to the log", node.log_fsyncs);
+        self.0.register(
+            "cpu_seconds",
+            "Processor time",
+            ConstCounter::new(node.cpu_time_us as f64 / 1e6),
+        );
+    }
+
+    fn add_cluster(&mut self, cluster: &ClusterStatus) {
+        let Some(own) = cluster.nodes.iter().find(|node| node.is_self) else { return };
+        let alive = cluster.nodes.iter().filter(|node| node.liveness == NodeLiveness::Alive);
+        let lag =
+            cluster.partitions.iter().filter_map(|partition| partition.replica_lag.get(&own.node));
+        self.gauge("led_partitions", "Partitions that the node leads", own.leader_count);
+        self.gauge("replication_lag_entries", "Entries that the node's replicas lack", lag.sum());
+        self.gauge("cluster_alive_nodes", "Nodes that respond", alive.count() as u64);
+        self.gauge(
+            "cluster_leaderless_partitions",
+            "Partitions that accept no requests",
+            cluster.leaderless,
+        );
+        self.gauge(
+            "cluster_under_replicated_partitions",
+            "Partitions with too few healthy replicas",
+            cluster.under_replicated,
+        );
+        let terms =
+            self.gauges("cluster_partition_term", "Raft's term; each election increases it");
+        for partition in &cluster.partitions {
+            terms
+                .get_or_create(&[("partition", partition.partition.to_string())])
+                .set(partition.term as f64);
+        }
+    }
+
+    fn add_subscriptions(&mut self, statuses: &[SubscriptionStatus]) {
+        let lags =
+            self.gauges("cluster_subscription_lag_seconds", "Age of the oldest unsent event");
+        let unaccepted =
+            self.gauges("cluster_subscription_unaccepted_events", "Events that are being sent");
+        let parked =
+            self.gauges("cluster_subscription_parked_events", "Events behind dead letters");
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        for status in statuses {
+            let labels = [("subscription", status.subscription.clone())];
+            let unsent_since =
+                status.unsent_since.map_or(now, |since| Duration::from_millis(since.get()));
+            let lag = lags.get_or_create(&labels);
+            lag.set(lag.get().max(now.saturating_sub(unsent_since).as_secs_f64()));
+            unaccepted.get_or_create(&labels).inc_by(status.unaccepted as f64);
+            parked.get_or_create(&labels).inc_by(status.parked as f64);
+        }
+    }
+
+    fn add_views(&mut self, views: &[ViewStatus]) {
+        let events = self.gauges("view_events", "Events in the node's copy of the view");
+        let failed = self.gauges("view_failed_entities", "Entities that the view ignores");
+        for view in views {
+            let labels = [("view", view.name.to_string())];
+            events.get_or_create(&labels).set(view.events as f64);
+            failed.get_or_create(&labels).set(view.failed_entities as f64);
+        }
+    }
+
+    fn counter(&mut self, name: &str, help: &str, value: u64) {
+        self.0.register(name, help, ConstCounter::new(value));
+    }
+
+    fn gauge(&mut self, name: &str, help: &str, value: u64) {
+        self.0.register(name, help, ConstGauge::new(value));
+    }
+
+    fn gauges(&mut self, name: &str, help: &str) -> Gauges {
+        let gauges = Gauges::default();
+        self.0.register(name, help, gauges.clone());
+        gauges
+    }
+}

@@ -1,0 +1,21 @@
+//! The level of stored formats and of messages between nodes.
+
+use serde::{Deserialize, Serialize};
+
+/// A level. Each change that older programs can't read gets a new level. Nodes write or send the change only when the
+/// cluster has reached that level.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FormatLevel(pub u16);
+
+impl FormatLevel {
+    /// The level of a new cluster.
+    pub const FIRST: Self = Self(1);
+    /// The highest level that this program supports.
+    pub const LATEST: Self = Self::FIRST;
+}
+
+impl Default for FormatLevel {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}

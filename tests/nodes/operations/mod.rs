@@ -1,0 +1,10 @@
+//! What operators rely on: encryption, access, monitoring, backups and upgrades.
+
+mod cluster_secret;
+mod operator_access;
+mod otlp;
+mod privacy;
+mod prometheus;
+pub mod rollout;
+mod server;
+mod tls;
