@@ -105,6 +105,10 @@ finish cargo-component 1
 finish manifests 1
 finish tools 1
 
+step "dependencies"
+# The database of advisories needs access to GitHub.
+target/tools/bin/cargo-deny --locked check bans licenses sources ${STEAD_ADVISORIES:+advisories}
+
 step "tests"
 start cpu-bound-tests 19 cpu_bound_tests
 # Most tests of whole nodes wait for time-outs, so more of them than cores run at once.
