@@ -127,7 +127,7 @@ impl Node {
         Self::spawn_at(&Endpoints::on_loopback(), data, settings)
     }
 
-    /// As [`Self::spawn`], with given endpoints.
+    /// As [`Self::spawn`], with given endpoints. The setting `STEAD_BINARY` chooses another program.
     ///
     /// # Panics
     /// If the program is missing or can't be started.
@@ -137,8 +137,12 @@ impl Node {
         let log = data.with_extension("log");
         let stdout = File::options().create(true).append(true).open(&log).expect("a log file");
         let stderr = stdout.try_clone().expect("a second handle");
+        let program = settings
+            .iter()
+            .rfind(|(name, _)| *name == "STEAD_BINARY")
+            .map_or_else(binary, |(_, path)| path.into());
         let child = endpoints
-            .command(&binary())
+            .command(&program)
             .arg("node")
             .arg("--data")
             .arg(data)

@@ -5,6 +5,7 @@
 //! tests run against a fake service. The types are also the JSON of the admin API.
 #![forbid(unsafe_code)]
 
+mod backup;
 mod calls;
 mod cluster_changes;
 mod cluster_status;
@@ -30,6 +31,7 @@ use stead_model::{
     RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TraceId, TypeVersion, ViewName,
 };
 
+pub use backup::{BackupRequest, BackupResponse, Cut, ReplicaRead};
 pub use calls::{CallError, CommandReply, DeferredCommand, PossibleRecord};
 pub use cluster_changes::{
     ClusterChangeError, CreatedCluster, DrainResponse, QuorumRecoveryReport, QuorumRecoveryRequest,
@@ -265,6 +267,12 @@ pub trait Service: Send + Sync + 'static {
     /// Follows a query of this node's copy of a view.
     fn follow_view(&self, query: LiveQuery) -> BoxFuture<'_, Result<LiveRows, ViewError>> {
         Box::pin(async { Err(ViewError::UnknownView { name: query.view, known: Vec::new() }) })
+    }
+
+    /// Reads data for a backup.
+    fn backup(&self, request: BackupRequest) -> BoxFuture<'_, Result<BackupResponse, CallError>> {
+        let _ = request;
+        Box::pin(async { Err(CallError::unavailable("this node has no journal")) })
     }
 
     /// Returns this node's status.

@@ -23,6 +23,8 @@ pub enum KeyPurpose {
     Gossip,
     /// The signatures of operators' tokens.
     OperatorTokens,
+    /// The encryption of backups.
+    Backup,
 }
 
 /// The text is not a valid secret.
@@ -79,6 +81,7 @@ fn derive_key(secret: &str, purpose: KeyPurpose) -> [u8; 32] {
     let salt = match purpose {
         KeyPurpose::Transport => "stead transport",
         KeyPurpose::Gossip => "stead gossip",
+        KeyPurpose::Backup => "stead backup",
         KeyPurpose::OperatorTokens => "stead operator tokens",
     };
     let key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, salt.as_bytes()), secret.as_bytes());

@@ -21,6 +21,7 @@ use stead_views::DeployedViews;
 use tokio::time::Instant;
 
 use crate::{
+    backup::replica_reader::ReplicaReader,
     consumer_groups::{client::ConsumerGroupClient, leases::EventLeases},
     effect_delivery::EffectDelivery,
     entity_server::EntityServer,
@@ -242,6 +243,8 @@ impl<G: ActorGuests> Core<G> {
             type_changes,
             view_changes,
             leases: Arc::new(EventLeases::new(consensus.clone(), Arc::clone(&catalog))),
+            pauses: Arc::default(),
+            replicas: Arc::new(ReplicaReader::new(consensus.clone(), count)),
             health: HealthReporter::new(consensus, partitions, problems),
             counters,
             executor: Arc::clone(&executor),
@@ -306,6 +309,7 @@ impl<G: ActorGuests> Core<G> {
                 types: Arc::clone(&self.type_sync),
                 catalog: Arc::clone(&self.catalog),
                 egress: self.egress.clone(),
+                pauses: Arc::clone(&self.server.pauses),
                 leases: Arc::clone(&self.server.leases),
             };
             sender.run(deliveries, partitions.clone()).boxed()

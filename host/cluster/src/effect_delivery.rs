@@ -13,7 +13,10 @@ use stead_node::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
-use crate::{consumer_groups::leases::EventLeases, metadata::type_sync::TypeSync, router::Router};
+use crate::{
+    backup::delivery_pauses::DeliveryPauses, consumer_groups::leases::EventLeases,
+    metadata::type_sync::TypeSync, router::Router,
+};
 
 /// How long the router tries to deliver a message. Then the sender's partition retries later.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,6 +31,7 @@ pub(crate) struct EffectDelivery {
     pub types: Arc<TypeSync>,
     pub catalog: Arc<dyn TypeCatalog>,
     pub egress: Egress,
+    pub pauses: Arc<DeliveryPauses>,
     pub leases: Arc<EventLeases>,
 }
 
@@ -65,7 +69,9 @@ impl EffectDelivery {
     /// `None` if another delivery of the same effect will have the result.
     async fn send(&self, delivery: &Delivery) -> Option<SentResult> {
         match delivery {
-            Delivery::Command(command) => Some(self.send_command(command).await),
+            Delivery::Command(command) => {
+                Some(self.pauses.outside(std::pin::pin!(self.send_command(command))).await)
+            }
             Delivery::Http(delivery) => Some(self.send_http(delivery).await),
             Delivery::GroupEvent(delivery) => self.offer(delivery).await,
         }

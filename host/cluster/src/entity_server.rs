@@ -8,7 +8,7 @@ use stead_api::{
 };
 use stead_consensus::Consensus;
 use stead_model::{
-    Address, Command, EffectId, EntityId, EntityType, PartitionCount, PartitionId, Query,
+    Address, Command, EffectId, EntityId, EntityType, EntryId, PartitionCount, PartitionId, Query,
     RequestId, SubscriptionId, TraceId,
 };
 use stead_node::{ActorGuests, Partitions};
@@ -66,6 +66,23 @@ impl<G: ActorGuests> EntityServer<G> {
             self.confirm_leaderships(&[query.partition]).await?;
         }
         self.partitions.feed(query).await
+    }
+
+    /// The last committed entry of each partition whose leadership a quorum confirms.
+    pub async fn commits(&self) -> Vec<(PartitionId, EntryId)> {
+        let commit = async |partition| {
+            let leading_term = || *self.consensus.leading_term(partition).borrow();
+            // A leader serves only after it has committed an entry of its own term.
+            let entry =
+                EntryId { term: leading_term()?, index: self.consensus.committed(partition) };
+            self.confirm_leadership(partition).await.ok()?;
+            (leading_term() == Some(entry.term)).then_some((partition, entry))
+        };
+        futures::future::join_all(self.count.all_and_metadata().map(commit))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     pub async fn traced(

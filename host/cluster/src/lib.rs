@@ -10,10 +10,12 @@
 //! - `membership`: bootstrap, admission, liveness.
 //! - `placement`: the placement controller, its steps, draining nodes.
 //! - `recovery`: partitions without a quorum.
+//! - `backup`: consistent cuts, reads for backups, and restores.
 //! - `consumer_groups`: events that programs outside the cluster receive and acknowledge.
 //! - `operations`: status, health, fault injection.
 #![forbid(unsafe_code)]
 
+mod backup;
 mod cluster;
 mod consumer_groups;
 mod core;
@@ -33,6 +35,7 @@ mod service;
 mod test_consensus;
 mod view_feeds;
 
+pub use backup::restore::{Restore, RestoreError, data_directory};
 pub use cluster::{Cluster, ClusterThreads};
 pub use core::{Core, CoreOptions};
 pub use membership::{

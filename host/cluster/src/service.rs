@@ -10,11 +10,12 @@ use std::{
 
 use futures::future::BoxFuture;
 use stead_api::{
-    Acknowledgement, CallError, ClusterChangeError, ClusterStatus, CommandReply, ComponentInfo,
-    CreatedCluster, DeadLetter, DeferredCommand, DeployError, DeployedType, DrainResponse,
-    EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage, FeedQuery, LeasedEvent,
-    LiveQuery, LiveRows, NodeCounters, NodeStatus, QuorumRecoveryReport, QuorumRecoveryRequest,
-    Service, SubscriptionStatus, TracedCommand, VersionInfo, ViewError, ViewQuery, ViewStatus,
+    Acknowledgement, BackupRequest, BackupResponse, CallError, ClusterChangeError, ClusterStatus,
+    CommandReply, ComponentInfo, CreatedCluster, DeadLetter, DeferredCommand, DeployError,
+    DeployedType, DrainResponse, EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage,
+    FeedQuery, LeasedEvent, LiveQuery, LiveRows, NodeCounters, NodeStatus, QuorumRecoveryReport,
+    QuorumRecoveryRequest, Service, SubscriptionStatus, TracedCommand, VersionInfo, ViewError,
+    ViewQuery, ViewStatus,
 };
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, Manifest, NodeId, Query,
@@ -23,6 +24,7 @@ use stead_model::{
 use stead_node::{TypeChange, run_blocking};
 
 use crate::{
+    backup,
     cluster::{Cluster, Member},
     metadata::view_changes::ViewChange,
     rpc::messages::{Request, expect_response},
@@ -328,6 +330,19 @@ impl Service for Cluster {
         Box::pin(async move {
             let rows = self.0.views.follow(query).await;
             rows.map_err(|error| self.view_error(error))
+        })
+    }
+
+    fn backup(&self, request: BackupRequest) -> BoxFuture<'_, Result<BackupResponse, CallError>> {
+        Box::pin(async move {
+            let cluster = match self.0.member.as_ref().map(|member| member.state.cluster()) {
+                None => self.0.node.consensus().node_id().to_string(),
+                Some(Some(cluster)) => cluster.to_string(),
+                Some(None) => {
+                    return Err(CallError::unavailable("this node has not joined a cluster"));
+                }
+            };
+            backup::requests::serve(&self.0.core, self.0.node.clock(), cluster, request).await
         })
     }
 

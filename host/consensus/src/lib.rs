@@ -40,6 +40,7 @@ mod replica_client;
 mod replica_health;
 mod replica_state;
 mod request_handler;
+mod restore;
 mod snapshot;
 mod unhealthy_replicas;
 
@@ -62,6 +63,7 @@ pub use raft::log_storage::ENTRIES_BYTES_MAX;
 #[cfg(feature = "simulation")]
 pub use raft::seeded_runtime::seed_rng;
 pub use raft_transport::{RaftChannel, RaftTransport, RaftTransportError};
+pub use restore::RestoredJournal;
 pub use snapshot::{
     send::SNAPSHOT_CHUNK_BYTES,
     throttle::{SnapshotTransfer, SnapshotTransferLimits, SnapshotTransferTotals},

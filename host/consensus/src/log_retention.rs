@@ -5,11 +5,13 @@
 //! the log no longer reaches back far enough. A leader knows every follower's match index. A
 //! follower only knows which nodes are alive, and may become leader itself. So a follower purges
 //! entries only after all nodes were alive for a while. The log's size and age are limited.
+//!
+//! An incremental backup continues from the log, too, within the same limits.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use stead_journal::JournalOptions;
-use stead_model::LogIndex;
+use stead_model::{LogIndex, PartitionId};
 use tokio::time::Instant;
 
 /// How long all nodes must be alive before a follower purges checkpointed entries. This is longer
@@ -30,6 +32,25 @@ impl LogRetentionLimits {
             bytes_max: options.log_retention_bytes,
             age_max: Duration::from_millis(options.log_retention_ms),
         }
+    }
+}
+
+/// Where the next backup continues.
+pub(crate) struct BackupPositions {
+    /// A partition that is missing here needs its whole log.
+    pub(crate) copied: BTreeMap<PartitionId, LogIndex>,
+    pub(crate) reported_at: Instant,
+}
+
+impl BackupPositions {
+    /// The index up to which the backup needs no entries. `None` if the last backup was too long ago.
+    pub(crate) fn purge_limit(
+        &self,
+        partition: PartitionId,
+        age_max: Duration,
+    ) -> Option<LogIndex> {
+        (self.reported_at.elapsed() < age_max)
+            .then(|| self.copied.get(&partition).copied().unwrap_or_default())
     }
 }
 

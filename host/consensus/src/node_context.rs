@@ -7,12 +7,12 @@ use std::sync::{
 
 use stead_journal::Journal;
 use stead_model::{NodeId, PartitionId};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::{
     Proposal, ProposalError, RaftTransport, disk_stall::DiskStall, events::EventPublisher,
-    liveness::Liveness, replica_health::ReplicaHealth, snapshot::throttle::SnapshotThrottle,
-    task::Task,
+    liveness::Liveness, log_retention::BackupPositions, replica_health::ReplicaHealth,
+    snapshot::throttle::SnapshotThrottle, task::Task,
 };
 
 /// State that the API and all groups of a node share.
@@ -25,6 +25,7 @@ pub(crate) struct NodeContext {
     pub(crate) liveness: Liveness,
     pub(crate) health: ReplicaHealth,
     pub(crate) disk_stall: DiskStall,
+    pub(crate) backup: watch::Sender<Option<BackupPositions>>,
     pub(crate) snapshot_throttle: SnapshotThrottle,
     /// Submits tasks to the consensus thread.
     pub(crate) tasks: mpsc::UnboundedSender<Task>,

@@ -72,6 +72,7 @@ pub(crate) fn open_journal(
         liveness: Liveness::default(),
         health: ReplicaHealth::new(options.partitions),
         disk_stall: DiskStall::default(),
+        backup: Default::default(),
         snapshot_throttle: SnapshotThrottle::default(),
         tasks: task_sender,
         has_stopped_campaigning: AtomicBool::default(),

@@ -10,8 +10,10 @@ pub struct FormatLevel(pub u16);
 impl FormatLevel {
     /// The level of a new cluster.
     pub const FIRST: Self = Self(1);
+    /// Nodes serve the requests of backups.
+    pub const BACKUP: Self = Self(2);
     /// The highest level that this program supports.
-    pub const LATEST: Self = Self::FIRST;
+    pub const LATEST: Self = Self::BACKUP;
 }
 
 impl Default for FormatLevel {

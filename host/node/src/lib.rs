@@ -29,6 +29,7 @@ mod type_metadata;
 
 pub use blocking::run_blocking;
 pub use clock::Clock;
+pub use component_store::{ComponentStore, ComponentStoreError};
 pub use cpu_time::process_cpu_time;
 pub use deployments::Deployments;
 pub use entity_reader::PAGE_BYTES_MAX;

@@ -50,6 +50,8 @@ pub enum Command {
     Cluster(commands::cluster::Args),
     Partitions(commands::partitions::Args),
     Token(commands::token::Args),
+    Backup(commands::backup::Args),
+    Restore(commands::restore::Args),
     Bench(commands::bench::Args),
     Completions(commands::completions::Args),
 }
@@ -89,6 +91,8 @@ impl Command {
             Self::Cluster(args) => block_on(commands::cluster::run(&args)),
             Self::Partitions(args) => block_on(commands::partitions::run(&args)),
             Self::Token(args) => commands::token::run(&args),
+            Self::Backup(args) => block_on(commands::backup::run(&args)),
+            Self::Restore(args) => block_on(commands::restore::run(&args)),
             Self::Bench(args) => commands::bench::run(&args),
             Self::Completions(args) => commands::completions::run(&args, &mut Cli::command()),
         }
@@ -128,6 +132,8 @@ impl Command {
             Self::Cluster(args) => args.json_output(),
             Self::Partitions(args) => args.client.json,
             Self::Token(args) => args.json,
+            Self::Backup(args) => args.client.json,
+            Self::Restore(args) => args.json,
             Self::Bench(args) => args.client.json,
         }
     }

@@ -76,6 +76,24 @@ impl CliError {
     }
 }
 
+impl From<stead_backup::BackupError> for CliError {
+    fn from(error: stead_backup::BackupError) -> Self {
+        use stead_backup::BackupError::{Key, Location, NoRestorePoint, OtherCluster};
+        let exit_code = match error {
+            Location(_) | Key(..) | OtherCluster(_) => ExitCode::Usage,
+            NoRestorePoint => ExitCode::NotFound,
+            _ => ExitCode::Failed,
+        };
+        Self::new(exit_code, error.to_string())
+    }
+}
+
+impl From<stead_cluster::RestoreError> for CliError {
+    fn from(error: stead_cluster::RestoreError) -> Self {
+        Self::failed(error.to_string())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

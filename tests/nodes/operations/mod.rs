@@ -1,5 +1,6 @@
 //! What operators rely on: encryption, access, monitoring, backups and upgrades.
 
+mod backup;
 mod cluster_secret;
 mod operator_access;
 mod otlp;
@@ -8,3 +9,4 @@ mod prometheus;
 pub mod rollout;
 mod server;
 mod tls;
+mod upgrade;

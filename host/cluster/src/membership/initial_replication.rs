@@ -23,6 +23,10 @@ impl InitialReplication {
         Ok(Self { marker })
     }
 
+    pub fn is_marked(&self) -> bool {
+        self.marker.exists()
+    }
+
     pub async fn is_pending(&self, status: impl Future<Output = ClusterStatus>) -> bool {
         if !tokio::fs::try_exists(&self.marker).await.unwrap_or(true) {
             return false;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use stead_api::{CallError, DeployError};
 use stead_consensus::Consensus;
-use stead_model::{ComponentHash, EntityType, NodeId, PartitionCount, SequenceNumber};
+use stead_model::{ComponentHash, EntityType, LogIndex, NodeId, PartitionCount, SequenceNumber};
 use stead_node::{TypeCatalog, TypeMetadata, run_blocking};
 use tokio::{sync::watch, time::Instant};
 
@@ -198,6 +198,26 @@ impl TypeSync {
                 }
             }
         }
+    }
+
+    /// The components of all versions, and whether each is deployed. Waits until this node has applied a log index.
+    pub async fn components(
+        &self,
+        through: LogIndex,
+    ) -> Result<BTreeMap<ComponentHash, bool>, MetadataError> {
+        let _ = self
+            .consensus
+            .applied(self.count.metadata())
+            .wait_for(|applied| *applied >= through)
+            .await;
+        let mut components = BTreeMap::new();
+        for metadata in self.read(SequenceNumber(0)).await?.0.values() {
+            for version in &metadata.versions {
+                *components.entry(version.component).or_default() |=
+                    metadata.current == Some(version.version);
+            }
+        }
+        Ok(components)
     }
 
     async fn read(

@@ -4,7 +4,7 @@
 use stead_node::{NodeOptions, PAGE_BYTES_MAX, SUBSCRIBED_BYTES_MAX};
 use stead_transport::{Channel, ChannelLimits, PAYLOAD_BYTES_MAX, PerChannel};
 
-use crate::consumer_groups::leases::LEASE_BYTES_MAX;
+use crate::{backup::replica_reader::READ_BYTES, consumer_groups::leases::LEASE_BYTES_MAX};
 
 /// Room for names, addresses and lengths around the largest content.
 const ENVELOPE_BYTES: u64 = 1 << 20;
@@ -43,6 +43,7 @@ fn for_sizes(limits: SizeLimits) -> Result<PerChannel<ChannelLimits>, String> {
     let entry = batch.saturating_add(outcome).saturating_add(snapshot).saturating_add(messages);
     let event_page = (PAGE_BYTES_MAX as u64).saturating_add(outcome);
     let leased = (LEASE_BYTES_MAX as u64).saturating_add(outcome.saturating_add(outcome / 2));
+    let backup = (READ_BYTES as u64).saturating_add(entry.saturating_add(entry / 4));
     let bytes_max = |channel| {
         let content = match channel {
             Channel::Control => 0,
@@ -54,7 +55,7 @@ fn for_sizes(limits: SizeLimits) -> Result<PerChannel<ChannelLimits>, String> {
             Channel::Bulk => {
                 stead_consensus::SNAPSHOT_CHUNK_BYTES.saturating_add(outcome.max(snapshot))
             }
-            Channel::Requests => event_page.max(leased).max(body).max(reply).max(snapshot),
+            Channel::Requests => event_page.max(leased).max(body).max(reply).max(backup),
         };
         content.saturating_add(ENVELOPE_BYTES)
     };

@@ -1,19 +1,22 @@
 //! The requests and responses between nodes, encoded with postcard.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stead_api::{
-    Acknowledgement, CallError, ClusterChangeError, CommandReply, DeadLetter, DeferredCommand,
-    DeployError, DrainResponse, EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage,
-    FeedQuery, LeasedEvent, NodeCounters, SubscriptionStatus, TargetPlacement, TracedCommand,
-    ViewError,
+    Acknowledgement, BackupResponse, CallError, ClusterChangeError, CommandReply, DeadLetter,
+    DeferredCommand, DeployError, DrainResponse, EntitySnapshot, EntityStatus, EntityTimer,
+    EventPage, FeedPage, FeedQuery, LeasedEvent, NodeCounters, ReplicaRead, SubscriptionStatus,
+    TargetPlacement, TracedCommand, ViewError,
 };
 use stead_consensus::GroupStatus;
 use stead_model::{
-    Address, Command, ComponentHash, EffectId, EntityId, EntityType, NodeId, PartitionId, Query,
-    RequestId, SequenceNumber, SubscriptionId, Term, TraceId,
+    Address, Command, ComponentHash, EffectId, EntityId, EntityType, EntryId, LogIndex, NodeId,
+    PartitionId, Query, RequestId, SequenceNumber, SubscriptionId, Term, TraceId,
 };
 use stead_node::TypeChange;
 use stead_placement::Step;
@@ -108,6 +111,16 @@ pub enum Request {
     Acknowledge { group: SubscriptionId, acknowledgements: Vec<Acknowledgement> },
     /// Return the format levels that the receiver knows.
     FormatLevel,
+
+    // Since `FormatLevel::BACKUP`:
+    /// Pause deliveries, and retain the log that a backup has not copied yet.
+    BeginCut { id: u64, copied: BTreeMap<PartitionId, LogIndex> },
+    /// Resume deliveries.
+    EndCut { id: u64 },
+    /// Return the last committed entry of each partition that the receiver leads.
+    Commits,
+    /// Read a replica for a backup.
+    ReadReplica(PartitionId, ReplicaRead),
 }
 
 /// The response to a request of the corresponding kind.
@@ -157,6 +170,10 @@ pub enum Response {
     /// How many of the events were waiting for their acknowledgement.
     Acknowledged(u64),
     FormatLevel(LevelReport),
+    /// Whether deliveries have been paused since `BeginCut`.
+    Paused(bool),
+    Commits(Vec<(PartitionId, EntryId)>),
+    ReplicaData(Result<BackupResponse, CallError>),
 }
 
 /// A part of a component.

@@ -15,6 +15,7 @@ use super::{
     messages::{ComponentPart, Request, Response, decode_request, encode_response},
 };
 use crate::{
+    backup::{delivery_pauses::DeliveryPauses, replica_reader::ReplicaReader},
     consumer_groups::leases::EventLeases,
     entity_server::EntityServer,
     membership::node_blocklist::NodeBlocklist,
@@ -47,6 +48,8 @@ pub(crate) struct RpcServer<G: ActorGuests> {
     pub executor: Arc<StepExecutor>,
     pub controller: Arc<PlacementController>,
     pub drain: Drain,
+    pub pauses: Arc<DeliveryPauses>,
+    pub replicas: Arc<ReplicaReader>,
     pub level: Arc<ClusterLevel>,
     pub leases: Arc<EventLeases>,
     pub recovery: Arc<QuorumRecovery>,
@@ -227,6 +230,20 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
             }
             Request::FormatLevel => {
                 std::future::ready(Response::FormatLevel(self.level.report())).boxed()
+            }
+            Request::BeginCut { id, copied } => {
+                self.consensus.retain_log_for_backup(copied);
+                self.pauses.begin(id);
+                std::future::ready(Response::Paused(true)).boxed()
+            }
+            Request::EndCut { id } => {
+                std::future::ready(Response::Paused(self.pauses.end(id))).boxed()
+            }
+            Request::Commits => {
+                async move { Response::Commits(self.entities.commits().await) }.boxed()
+            }
+            Request::ReadReplica(partition, read) => {
+                Arc::clone(&self.replicas).read(partition, read).map(Response::ReplicaData).boxed()
             }
             Request::NodeHealth => {
                 std::future::ready(Response::NodeHealth(self.health.health())).boxed()

@@ -1,12 +1,13 @@
 //! Reads of a node's journal.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use stead_journal::{JournalError, JournalStatus, LogState, StoreReader};
-use stead_model::{Entry, LogIndex, PartitionId};
+use stead_model::{Entry, EntryId, LogIndex, PartitionId};
 use tokio::sync::watch;
 
 use super::Consensus;
+use crate::log_retention::BackupPositions;
 
 impl Consensus {
     /// The error to return for new commands while the disk is full.
@@ -59,6 +60,38 @@ impl Consensus {
     ) -> Result<Vec<Arc<Entry>>, JournalError> {
         let log = self.0.context.journal.log(partition);
         log.read(from, log.state().last.index.next(), bytes_max)
+    }
+
+    /// Reads the committed entries that follow an entry, at most up to an index. Returns no entries if the log is
+    /// purged, or has another entry in place of `after`. May read from disk.
+    ///
+    /// # Errors
+    /// As [`Self::entries`].
+    pub fn committed_entries(
+        &self,
+        partition: PartitionId,
+        after: EntryId,
+        through: LogIndex,
+        bytes_max: usize,
+    ) -> Result<Vec<Arc<Entry>>, JournalError> {
+        let log = self.0.context.journal.log(partition);
+        let LogState { purged_through, committed, .. } = log.state();
+        let through = through.min(committed);
+        let continues = (purged_through.index..through).contains(&after.index)
+            && (after == purged_through || log.term_of(after.index)? == Some(after.term));
+        if continues {
+            log.read(after.index.next(), through.next(), bytes_max)
+        } else {
+            Ok(Vec::new())
+        }
+    }
+
+    /// Retains each partition's log after an index, as for a lagging replica.
+    pub fn retain_log_for_backup(&self, copied: BTreeMap<PartitionId, LogIndex>) {
+        self.0.context.backup.send_replace(Some(BackupPositions {
+            copied,
+            reported_at: tokio::time::Instant::now(),
+        }));
     }
 
     /// Watches the last index that is applied to a partition's store.

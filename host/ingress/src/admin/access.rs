@@ -31,7 +31,7 @@ pub fn is_change<B>(request: &Request<B>) -> bool {
     let segments: Vec<_> = request.uri().path().split('/').collect();
     match *request.method() {
         Method::GET | Method::HEAD => false,
-        Method::POST => !matches!(segments.as_slice(), ["", "views", _, "query"]),
+        Method::POST => !matches!(segments.as_slice(), ["", "views", _, "query"] | ["", "backup"]),
         _ => true,
     }
 }

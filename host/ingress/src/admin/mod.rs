@@ -4,6 +4,7 @@
 
 mod access;
 mod audit;
+mod backup;
 mod cluster;
 mod components;
 mod dead_letters;
@@ -128,6 +129,7 @@ fn router(admin: AdminState) -> Router {
         .route("/cluster/nodes/{node}/drain", put(cluster::drain).delete(cluster::undrain))
         .route("/cluster/recover", post(cluster::recover))
         .route("/chaos/blocked-nodes", put(cluster::set_blocked_nodes))
+        .route("/backup", post(backup::read))
         .route("/components", post(components::upload))
         .route("/types", get(types::list))
         .route("/types/{type}", get(types::show).put(types::deploy).delete(types::undeploy))
@@ -168,6 +170,7 @@ async fn unknown_route() -> Problem {
             "PUT, DELETE /cluster/nodes/{node}/drain",
             "POST /cluster/recover",
             "PUT /chaos/blocked-nodes",
+            "POST /backup",
             "POST /components",
             "GET /types",
             "GET, PUT, DELETE /types/{type}",

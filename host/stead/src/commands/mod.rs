@@ -1,5 +1,6 @@
 //! The commands, one module each: its flags and what it does.
 
+pub mod backup;
 pub mod bench;
 pub mod build;
 pub mod call;
@@ -22,6 +23,7 @@ pub mod node;
 pub mod partitions;
 pub mod query;
 mod reply;
+pub mod restore;
 pub mod rollback;
 pub mod snapshot;
 pub mod sql;

@@ -25,7 +25,7 @@ pub use byte_size::ByteSize;
 pub use example::example_file;
 pub use node_config::NodeConfig;
 pub use node_url::NodeUrl;
-pub use sections::{ClientSection, LogSection};
+pub use sections::{BackupSection, ClientSection, LogSection};
 pub use settings::{Setting, Settings};
 pub use source::Source;
 pub use value::{Bootstrap, LogFilter, LogFormat, Token};

@@ -298,6 +298,15 @@ section! {
 }
 
 section! {
+    /// `stead backup` and `stead restore`. Nodes ignore this section.
+    BackupSection in "backup" {
+        /// Encrypts backups: at least 32 random characters. Without this key they can't be restored. A
+        /// second key after a comma is used only to decrypt.
+        key: Option<Secret> = "";
+    }
+}
+
+section! {
     /// How the command line reaches a node. Nodes ignore this section.
     ClientSection in "client" {
         /// URL of the node's admin API.

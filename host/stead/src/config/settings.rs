@@ -3,8 +3,8 @@
 use super::{
     definition::{Definition, Section, ValidValue},
     sections::{
-        AdminSection, ChaosSection, ClientSection, ClusterSection, EgressSection, EntitiesSection,
-        GuestsSection, IngressSection, JournalSection, LogSection, MemorySection,
+        AdminSection, BackupSection, ChaosSection, ClientSection, ClusterSection, EgressSection,
+        EntitiesSection, GuestsSection, IngressSection, JournalSection, LogSection, MemorySection,
         MonitoringSection, NodeSection, RequestsSection,
     },
     source::Source,
@@ -15,7 +15,7 @@ use super::{
 pub type SectionInfo = (&'static str, &'static [&'static str], &'static [Definition]);
 
 /// All sections, in the order in which they are printed.
-pub const SECTIONS: [SectionInfo; 14] = [
+pub const SECTIONS: [SectionInfo; 15] = [
     info::<NodeSection>(),
     info::<IngressSection>(),
     info::<ClusterSection>(),
@@ -29,6 +29,7 @@ pub const SECTIONS: [SectionInfo; 14] = [
     info::<JournalSection>(),
     info::<ChaosSection>(),
     info::<LogSection>(),
+    info::<BackupSection>(),
     info::<ClientSection>(),
 ];
 

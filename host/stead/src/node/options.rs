@@ -62,7 +62,7 @@ fn admin_heads_bytes_max(memory: &MemoryLimits) -> u64 {
 
 /// Options of the node itself. Opens its data directory.
 pub fn node(config: &NodeConfig, memory: &MemoryLimits) -> Result<NodeOptions, CliError> {
-    let directory = &config.node.data;
+    let directory = &stead_cluster::data_directory(&config.node.data)?;
     let disk = RealDisk::open(&directory.join("journal")).map_err(|error| {
         CliError::failed(format!(
             "could not open the data directory {}: {error}",

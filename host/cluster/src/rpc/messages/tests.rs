@@ -98,6 +98,10 @@ fn requests() -> Vec<Request> {
             acknowledgements: vec![Acknowledgement { ack_id, rejection: Some("no".into()) }],
         },
         Request::FormatLevel,
+        Request::BeginCut { id: 1, copied: [(PartitionId(2), stead_model::LogIndex(3))].into() },
+        Request::EndCut { id: 1 },
+        Request::Commits,
+        Request::ReadReplica(PartitionId(2), stead_api::ReplicaRead::Chunk { export: 3, index: 4 }),
     ]
 }
 
@@ -160,6 +164,9 @@ fn responses() -> Vec<Response> {
         }]),
         Response::Acknowledged(300),
         Response::FormatLevel(Default::default()),
+        Response::Paused(true),
+        Response::Commits(vec![(PartitionId(2), Default::default())]),
+        Response::ReplicaData(Ok(stead_api::BackupResponse::Bytes("a".into()))),
     ]
 }
 

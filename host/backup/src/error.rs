@@ -1,0 +1,35 @@
+//! Why a backup can't be written or read.
+
+/// Why a backup can't be written or read. Earlier restore points are unchanged.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// The location is invalid.
+    #[error("expected a directory or s3://BUCKET/PREFIX: {0}")]
+    Location(String),
+    /// The directory or the object storage has failed.
+    #[error(transparent)]
+    Storage(#[from] object_store::Error),
+    /// An object is not as it was written.
+    #[error("the object {0} is damaged, or was written by a newer program")]
+    Damaged(String),
+    /// An object was written with another key, or only one side has a key.
+    #[error("the object {0} doesn't fit the setting backup.key: {1}")]
+    Key(String, &'static str),
+    /// There is nothing to restore.
+    #[error("there is no restore point at this location, or none that is old enough")]
+    NoRestorePoint,
+    /// Part of a log is missing.
+    #[error("an object in {0} is missing; try an earlier restore point")]
+    LogGap(String),
+    /// Retention would eventually delete the other cluster's backups.
+    #[error("this location has the backups of another cluster, {0}; choose a new location")]
+    OtherCluster(String),
+    /// The node's response doesn't fit the request.
+    #[error("the node didn't return {0}")]
+    NotReturned(&'static str),
+    /// A full copy took too long.
+    #[error(
+        "the nodes deleted their log while the stores were copied; raise journal.log-retention-size and journal.log-retention-age"
+    )]
+    LogPurged,
+}

@@ -1,0 +1,25 @@
+//! Backups of a cluster, in a directory or in S3-compatible object storage.
+//!
+//! A partition's backup is a copy of its store, followed by its log entries. A [`RestorePoint`] says where each partition's
+//! log ends. It is written last, so an interrupted backup damages nothing.
+//!
+//! | object | content |
+//! |---|---|
+//! | `points/TIME` | a restore point |
+//! | `components/HASH` | a component |
+//! | `partitions/PARTITION/GENERATION/store/NUMBER` | a chunk of the store |
+//! | `partitions/PARTITION/GENERATION/log/LAST-AFTER` | the entries after one entry, up to another |
+#![forbid(unsafe_code)]
+
+mod error;
+mod repository;
+mod restore_point;
+mod retention;
+mod s3;
+mod writer;
+
+pub use error::BackupError;
+pub use repository::Repository;
+pub use restore_point::{PartitionCopy, RestorePoint, component_path};
+pub use retention::delete_points_before;
+pub use writer::{BackupSource, BackupWriter};

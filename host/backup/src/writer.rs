@@ -1,0 +1,189 @@
+//! Copies what a cluster has recorded since the last restore point.
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use stead_api::{BackupRequest, BackupResponse, Cut, ReplicaRead};
+use stead_model::{EntryId, NodeId, PartitionId, TimestampMs};
+
+use crate::{
+    error::BackupError,
+    repository::Repository,
+    restore_point::{PartitionCopy, RestorePoint, component_path},
+};
+
+const CONCURRENT_PARTITIONS: usize = 4;
+/// A new copy of a store may be ahead of the cut, so another cut follows.
+const CUTS_MAX: usize = 4;
+/// A store is copied again when its log has this many objects, or exceeds the store by this size. That limits the time of
+/// a restore.
+const LOG_OBJECTS_MAX: u64 = 10_000;
+const LOG_EXCESS_BYTES_MAX: u64 = 4 << 20;
+
+/// A cluster to read from.
+pub trait BackupSource {
+    /// The error of a request, or of the backup.
+    type Error: From<BackupError>;
+
+    /// Sends a request to a node.
+    fn call(
+        &self,
+        request: BackupRequest,
+    ) -> impl Future<Output = Result<BackupResponse, Self::Error>>;
+}
+
+/// Writes restore points. Only one writer may use a repository at a time.
+pub struct BackupWriter<'a> {
+    repository: &'a Repository,
+    /// What the repository has. After an error, this is ahead of the latest restore point.
+    copied: RestorePoint,
+}
+
+impl<'a> BackupWriter<'a> {
+    /// Continues after the latest restore point. With `is_full`, no earlier object is relied on.
+    ///
+    /// # Errors
+    /// If that point can't be read.
+    pub async fn open(repository: &'a Repository, is_full: bool) -> Result<Self, BackupError> {
+        let mut copied = match RestorePoint::latest(repository, None).await {
+            Err(BackupError::NoRestorePoint) => RestorePoint::default(),
+            latest => latest?,
+        };
+        let stored = repository.list("components").await?;
+        copied.components.retain(|hash| !is_full && stored.contains(&hash.to_string()));
+        for (partition, copy) in &mut copied.partitions {
+            // For example, a lifecycle rule of the bucket may have deleted old objects.
+            if is_full || !copy.is_complete(repository, *partition).await? {
+                *copy = PartitionCopy::default();
+            }
+        }
+        Ok(Self { repository, copied })
+    }
+
+    /// Writes a restore point with the cluster's present state.
+    ///
+    /// # Errors
+    /// If the cluster or the storage fails. The next call reuses the partitions that were copied.
+    pub async fn write_point<S: BackupSource>(
+        &mut self,
+        source: &S,
+    ) -> Result<RestorePoint, S::Error> {
+        for nth in 0..CUTS_MAX {
+            let cut = self.next_cut(source).await?;
+            let (repository, time) = (self.repository, self.copied.time);
+            let copies = self.copied.partitions.iter_mut().zip(cut.partitions.values());
+            let updates = copies.map(|((partition, copy), (leader, end))| async move {
+                let replica = Replica { source, repository, partition: *partition, node: *leader };
+                let needs_store = copy.store.count == 0 || nth == 0 && has_long_log(copy);
+                if needs_store || !replica.copy_log(copy, *end).await? {
+                    *copy = replica.copy_store(time).await?;
+                }
+                Ok::<_, S::Error>(copy.last == *end)
+            });
+            let reached: Vec<bool> =
+                stream::iter(updates).buffer_unordered(CONCURRENT_PARTITIONS).try_collect().await?;
+            if !reached.contains(&false) {
+                self.copy_components(source, &cut).await?;
+                repository.put(&RestorePoint::path(time), &self.copied).await?;
+                return Ok(self.copied.clone());
+            }
+        }
+        Err(BackupError::LogPurged.into())
+    }
+
+    async fn next_cut<S: BackupSource>(&mut self, source: &S) -> Result<Cut, S::Error> {
+        let copied = &mut self.copied;
+        let positions = copied
+            .partitions
+            .iter()
+            .map(|(partition, copy)| (*partition, copy.last.index))
+            .collect();
+        let BackupResponse::Cut(cut) = source.call(BackupRequest::Cut(positions)).await? else {
+            return Err(BackupError::NotReturned("a cut").into());
+        };
+        if !copied.cluster.is_empty() && copied.cluster != cut.cluster {
+            return Err(BackupError::OtherCluster(copied.cluster.clone()).into());
+        }
+        // The time orders points and generations, also if a node's clock is behind.
+        copied.time = cut.time.max(copied.time.plus_ms(1));
+        (copied.cluster, copied.level) = (cut.cluster.clone(), cut.level);
+        for partition in cut.partitions.keys() {
+            copied.partitions.entry(*partition).or_default();
+        }
+        Ok(cut)
+    }
+
+    async fn copy_components<S: BackupSource>(
+        &mut self,
+        source: &S,
+        cut: &Cut,
+    ) -> Result<(), S::Error> {
+        self.copied.components.retain(|hash| cut.components.contains_key(hash));
+        for (hash, is_deployed) in &cut.components {
+            if self.copied.components.contains(hash) {
+                continue;
+            }
+            match source.call(BackupRequest::Component(*hash)).await? {
+                BackupResponse::Bytes(component) => {
+                    self.repository.put(&component_path(*hash), &component).await?;
+                    self.copied.components.insert(*hash);
+                }
+                // New nodes fetch only the deployed versions.
+                BackupResponse::Missing if !is_deployed => {}
+                _ => return Err(BackupError::NotReturned("a deployed component").into()),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn has_long_log(copy: &PartitionCopy) -> bool {
+    copy.log.count >= LOG_OBJECTS_MAX || copy.log.bytes > copy.store.bytes + LOG_EXCESS_BYTES_MAX
+}
+
+/// The replica from which a partition is copied.
+struct Replica<'a, S> {
+    source: &'a S,
+    repository: &'a Repository,
+    partition: PartitionId,
+    node: NodeId,
+}
+
+impl<S: BackupSource> Replica<'_, S> {
+    async fn read(&self, read: ReplicaRead) -> Result<BackupResponse, S::Error> {
+        self.source.call(BackupRequest::Replica(self.node, self.partition, read)).await
+    }
+
+    /// Returns whether the replica still had all entries up to `end`.
+    async fn copy_log(&self, copy: &mut PartitionCopy, end: EntryId) -> Result<bool, S::Error> {
+        while copy.last != end {
+            let BackupResponse::Entries(entries, last) =
+                self.read(ReplicaRead::Entries(copy.last, end.index)).await?
+            else {
+                return Ok(false);
+            };
+            copy.log.add(
+                self.repository.put(&copy.next_log_path(self.partition, last), &entries).await?,
+            );
+            copy.last = last;
+        }
+        Ok(true)
+    }
+
+    async fn copy_store(&self, time: TimestampMs) -> Result<PartitionCopy, S::Error> {
+        let not_returned = || Err(BackupError::NotReturned("a store").into());
+        let BackupResponse::Export(export, last) = self.read(ReplicaRead::OpenExport).await? else {
+            return not_returned();
+        };
+        let generation = format!("{:015}-{export:x}", time.get());
+        let mut copy = PartitionCopy { generation, base: last, last, ..PartitionCopy::default() };
+        loop {
+            let index = copy.store.count;
+            match self.read(ReplicaRead::Chunk { export, index }).await? {
+                BackupResponse::Bytes(chunk) => copy.store.add(
+                    self.repository.put(&copy.chunk_path(self.partition, index), &chunk).await?,
+                ),
+                BackupResponse::Missing => return Ok(copy),
+                _ => return not_returned(),
+            }
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Reads this node's stores and logs for a backup.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use stead_api::{BackupResponse, CallError, ReplicaRead};
+use stead_consensus::Consensus;
+use stead_journal::{StoreExport, encode_entry};
+use stead_model::{EntryId, PartitionCount, PartitionId};
+use stead_node::run_blocking;
+use tokio::time::Instant;
+
+/// The size of a response. Its last row or entry may exceed this.
+pub const READ_BYTES: usize = 1 << 20;
+/// An open export keeps a store from reusing space, so exports are limited in number and idle time.
+const EXPORTS_MAX: usize = 16;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+type Exports = BTreeMap<u64, (Arc<StoreExport>, Instant)>;
+
+pub struct ReplicaReader {
+    consensus: Consensus,
+    count: PartitionCount,
+    /// The open exports by id, each with the time of its last use.
+    exports: Mutex<Exports>,
+}
+
+impl ReplicaReader {
+    pub fn new(consensus: Consensus, count: PartitionCount) -> Self {
+        Self { consensus, count, exports: Mutex::default() }
+    }
+
+    pub async fn read(
+        self: Arc<Self>,
+        partition: PartitionId,
+        read: ReplicaRead,
+    ) -> Result<BackupResponse, CallError> {
+        if partition > self.count.metadata() {
+            return Err(unavailable("there is no such partition"));
+        }
+        let read = run_blocking(move || match read {
+            ReplicaRead::Entries(after, through) => {
+                let entries = self
+                    .consensus
+                    .committed_entries(partition, after, through, READ_BYTES)
+                    .map_err(unavailable)?;
+                let encoded = entries.iter().map(|entry| encode_entry(entry).into()).collect();
+                Ok(entries.last().map_or(BackupResponse::Missing, |last| {
+                    BackupResponse::Entries(encoded, last.id())
+                }))
+            }
+            ReplicaRead::OpenExport => self.open_export(partition),
+            ReplicaRead::Chunk { export, index } => self.chunk(export, index),
+        });
+        read.await.map_err(unavailable)?
+    }
+
+    fn open_export(self: Arc<Self>, partition: PartitionId) -> Result<BackupResponse, CallError> {
+        let export = self.consensus.reader(partition).export().map_err(unavailable)?;
+        let (id, last, mut exports) = (rand::random(), export.last_applied(), self.exports());
+        if last == EntryId::default() {
+            return Err(unavailable("the partition is still being created"));
+        }
+        if exports.len() >= EXPORTS_MAX {
+            return Err(unavailable("too many backups read from this node"));
+        }
+        exports.insert(id, (Arc::new(export), Instant::now()));
+        let reader = Arc::downgrade(&self);
+        tokio::spawn(async move {
+            while reader.upgrade().is_some_and(|reader| reader.exports().contains_key(&id)) {
+                tokio::time::sleep(IDLE_TIMEOUT / 4).await;
+            }
+        });
+        Ok(BackupResponse::Export(id, last))
+    }
+
+    fn chunk(&self, id: u64, index: u64) -> Result<BackupResponse, CallError> {
+        // Closed, unless a chunk is returned.
+        let (export, _) =
+            self.exports().remove(&id).ok_or_else(|| unavailable("the export was closed"))?;
+        let Some(chunk) = export.chunk(index, READ_BYTES / 2).map_err(unavailable)? else {
+            return Ok(BackupResponse::Missing);
+        };
+        self.exports().insert(id, (export, Instant::now()));
+        Ok(BackupResponse::Bytes(chunk.into()))
+    }
+
+    /// Closes idle exports, and returns the others.
+    fn exports(&self) -> MutexGuard<'_, Exports> {
+        let mut exports = self.exports.lock().unwrap_or_else(PoisonError::into_inner);
+        exports.retain(|_, (_, used_at)| used_at.elapsed() < IDLE_TIMEOUT);
+        exports
+    }
+}
+
+pub fn unavailable(reason: impl ToString) -> CallError {
+    CallError::unavailable(reason.to_string())
+}

@@ -1,0 +1,50 @@
+//! A rolling upgrade under load. `tests/upgrade.sh` begins with an earlier program. Without that script, the present program
+//! begins with the first format level.
+
+use serde_json::json;
+use stead_model::FormatLevel;
+use stead_tests::{cli::stead, cluster::Cluster, node::binary, recorder};
+
+use super::rollout::restart_under_load;
+use crate::single_node::fixture::{FEW_PARTITIONS, Fixture};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn level_rises_after_the_last_node_and_no_request_fails() {
+    let fixture = Fixture::new();
+    let (setting, old, new) = match std::env::var("STEAD_OLD_BINARY") {
+        Ok(old) => ("STEAD_BINARY", old, binary().display().to_string()),
+        Err(_) => ("STEAD_CLUSTER_FORMAT_LEVEL_MAX", "1".into(), "0".into()),
+    };
+    let mut cluster = Cluster::start(fixture.path(), 3, &[FEW_PARTITIONS, (setting, &old)]).await;
+    recorder::deploy(cluster.node(0), json!({})).await;
+    let old_level = cluster.status(0).await.format_level;
+    // One node is rolled back in between.
+    for (index, version) in [(0, &new), (0, &old), (1, &new), (2, &new), (0, &new)] {
+        assert_eq!(cluster.status(index).await.format_level, old_level);
+        cluster.set(index, setting, version);
+        restart_under_load(&mut cluster, index, 32).await;
+    }
+    cluster
+        .wait_until(0, "the level rises", |status| status.format_level == FormatLevel::LATEST.0)
+        .await;
+    let backup = stead(
+        cluster.node(0),
+        &["backup", "--json", &fixture.path().join("backup").to_string_lossy()],
+    )
+    .await;
+    assert_eq!(backup.exit, 0, "{backup:?}");
+    if old_level == FormatLevel::LATEST.0 {
+        return;
+    }
+    // Now the old program is refused, with data and without.
+    cluster.stop(0);
+    cluster.set(0, setting, &old);
+    for index in [0, cluster.add_stopped()] {
+        cluster.spawn(index);
+        let node = cluster.node(index);
+        node.wait_until("the node is refused", async || {
+            node.log_text().contains("upgrade the program") && !node.is_ready().await
+        })
+        .await;
+    }
+}
