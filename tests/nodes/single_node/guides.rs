@@ -23,7 +23,7 @@ use super::{
 };
 
 /// The documents with indented commands. These install tools, run the tests themselves, or need Kubernetes.
-const NOT_RUN: [(&str, usize); 2] = [("README.md", 4), ("deploying.md", 10)];
+const NOT_RUN: [(&str, usize); 2] = [("README.md", 4), ("deploying.md", 5)];
 
 /// HTTP errors fail a block, and endless commands are ended. New projects use the samples' versions of crates.
 const SHELL_FUNCTIONS: &str = r#"
