@@ -31,7 +31,7 @@ def selectors_match_the_pods(variant):
     for manifest in variant.of("NetworkPolicy"):
         selectors.append(("the network policy", manifest["spec"]["podSelector"]["matchLabels"]))
         for rule in manifest["spec"]["ingress"]:
-            for peer in rule.get("from", []):
+            for peer in filter(lambda peer: "podSelector" in peer, rule.get("from", [])):
                 selectors.append(("a peer of the network policy", peer["podSelector"]["matchLabels"]))
     for spread in variant.pod["topologySpreadConstraints"]:
         selectors.append((f"the spread over {spread['topologyKey']}", spread["labelSelector"]["matchLabels"]))
@@ -76,7 +76,7 @@ def services_and_policies_name_ports_of_the_pod(variant):
                 of_pod = variant.ports.get(port["port"])
                 if of_pod is None or of_pod[1] != port["protocol"]:
                     yield f"the network policy: the pod has no port for {port}"
-                if port["port"] not in ("ingress", "monitoring") and not rule.get("from"):
+                if port["port"] != "ingress" and not rule.get("from"):
                     yield f"the network policy lets everyone reach {port['port']}"
 
 

@@ -15,11 +15,11 @@ groups:
         annotations:
           summary: "{{ $value }} partitions accept no requests. `stead cluster status` names the missing nodes."
       - alert: SteadUnderReplicated
-        expr: max by (job) (stead_cluster_under_replicated_partitions) > 0
+        expr: max by (job) (stead_cluster_under_replicated_partitions + stead_cluster_missing_nodes) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} partitions lack a replica. Remove no node; restart the missing node, or add one."
+          summary: "Partitions lack a replica. Remove no node; restart the missing node, or add one."
       - alert: SteadDiskAlmostFull
         expr: stead_disk_free_bytes / stead_disk_bytes < 0.2
         for: 5m

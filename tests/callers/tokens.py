@@ -99,14 +99,16 @@ for first in [deposit("ada"), deposit("ada", idempotency_key="a")]:
 for url, body in [(RICHEST, None), (f"{URL}/events/account", None), (f"{URL}/consumer-groups/account/audit/receive", {"wait-ms": 0})]:
     statuses = [send(url, bearer, body).status for bearer in [None, token(scope="stead:reader"), token(scope="a stead:read")]]
     assert statuses == [401, 403, 200], (url, statuses)
+assert send(RICHEST, token(scp=["a", "stead:read"])).status == 200
 assert send(f"{URL}/accounts/1").status == 401
 send(f"{ADMIN}/types/account", method="DELETE")
 assert send(RICHEST).status == 404
 
 # The provider replaces a key. Then it fails.
-withdrawn, KEYS["ES256"] = token(), ec.generate_private_key(ec.SECP256R1())
+withdrawn, KEYS["ES256"] = token(jti="not cached"), ec.generate_private_key(ec.SECP256R1())
 publish_keys()
 eventually(200, INSPECT, token(), {})
 Path("jwks.json").write_text("{")
+assert protect("probe", f"http://127.0.0.1:{provider.server_port}/jwks.json", {"mcp": False}) == 200
 time.sleep(2.1)
 assert [send(INSPECT, bearer, {}).status for bearer in [withdrawn, token()]] == [401, 200]

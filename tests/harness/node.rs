@@ -154,6 +154,7 @@ impl Node {
             .env("STEAD_CLUSTER_SECRET", crate::secret::SECRET)
             .env("STEAD_CLUSTER_BOOTSTRAP", "create")
             .env("STEAD_INGRESS_FAILURE_DETAILS", "true")
+            .env("STEAD_LOG_FILTER", "info,stead::guest=debug")
             .envs(settings.iter().copied())
             .stdin(Stdio::null())
             .stdout(stdout)

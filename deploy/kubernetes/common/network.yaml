@@ -1,4 +1,4 @@
-# Everyone may reach the ingress and the metrics. Only nodes may reach the ports between nodes. No pod
+# Everyone may reach the ingress. Only nodes may reach the ports between nodes. No pod
 # may reach the admin API; `kubectl port-forward` still can. This is a second defence besides the secret.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -16,8 +16,6 @@ spec:
     - ports:
         - port: ingress
           protocol: TCP
-        - port: monitoring
-          protocol: TCP
     - from:
         - podSelector:
             matchLabels:
@@ -27,3 +25,11 @@ spec:
           protocol: TCP
         - port: gossip
           protocol: UDP
+    # Prometheus. Other pods could occupy all connections, so that the probes would fail.
+    - from:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+      ports:
+        - port: monitoring
+          protocol: TCP

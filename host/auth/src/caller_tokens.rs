@@ -118,14 +118,14 @@ impl CallerTokens {
     }
 
     fn caller(&self, claims: Map<String, Value>) -> Result<VerifiedCaller, TokenError> {
-        let text = |name| claims.get(name).and_then(Value::as_str).unwrap_or_default();
-        let subject = text("sub").to_owned();
+        let subject = claims.get("sub").and_then(Value::as_str).unwrap_or_default().to_owned();
         // An entity in C would see only the part before a null character.
         if subject.is_empty() || subject.contains(char::is_control) {
             return Err(TokenError::Claim("sub".into()));
         }
+        let has_read_scope = scopes(&claims).any(|scope| scope == self.settings.read_scope);
         Ok(VerifiedCaller {
-            has_read_scope: text("scope").split(' ').any(|scope| scope == self.settings.read_scope),
+            has_read_scope,
             identity: hash(&format!("{subject}\n{}", self.settings.issuer)),
             expires_at_s: claims.get("exp").and_then(Value::as_u64).unwrap_or_default(),
             principal: Arc::new(Principal { subject, claims: Value::Object(claims).to_string() }),
@@ -143,6 +143,14 @@ impl VerifiedCaller {
             None => RequestId::Caller(format!("{scoped:032x}").into()),
         }
     }
+}
+
+/// Providers differ in the name of the claim, and in whether it is an array.
+fn scopes(claims: &Map<String, Value>) -> impl Iterator<Item = &str> {
+    let claims = ["scope", "scp"].into_iter().filter_map(|name| claims.get(name));
+    let values = claims
+        .flat_map(|claim| claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice));
+    values.filter_map(Value::as_str).flat_map(str::split_whitespace)
 }
 
 fn hash(text: &str) -> u128 {

@@ -10,7 +10,9 @@ pub enum BackupError {
     #[error(transparent)]
     Storage(#[from] object_store::Error),
     /// An object is not as it was written.
-    #[error("the object {0} is damaged, or was written by a newer program")]
+    #[error(
+        "the object {0} is damaged, or was written by a newer program; `stead restore --at` uses an earlier point, and after deleting the object, `stead backup` makes a new copy"
+    )]
     Damaged(String),
     /// An object was written with another key, or only one side has a key.
     #[error("the object {0} doesn't fit the setting backup.key: {1}")]
@@ -26,7 +28,10 @@ pub enum BackupError {
     OtherCluster(String),
     /// The node's response doesn't fit the request.
     #[error("the node didn't return {0}")]
-    NotReturned(&'static str),
+    UnexpectedResponse(&'static str),
+    /// With a time in the future, retention would delete all earlier points.
+    #[error("the clocks of this machine and of the node differ by minutes; correct them")]
+    ClockSkew,
     /// A full copy took too long.
     #[error(
         "the nodes deleted their log while the stores were copied; raise journal.log-retention-size and journal.log-retention-age"

@@ -8,7 +8,7 @@
 //! | `points/TIME` | a restore point |
 //! | `components/HASH` | a component |
 //! | `partitions/PARTITION/GENERATION/store/NUMBER` | a chunk of the store |
-//! | `partitions/PARTITION/GENERATION/log/LAST-AFTER` | the entries after one entry, up to another |
+//! | `partitions/PARTITION/GENERATION/log/LAST-PREVIOUS` | the entries after one entry, up to another |
 #![forbid(unsafe_code)]
 
 mod error;

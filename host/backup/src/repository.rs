@@ -24,6 +24,8 @@ const ENCRYPTED: u8 = 2;
 pub struct Repository {
     store: Box<dyn ObjectStore>,
     cipher: Option<Cipher>,
+    /// A hash of the key that encrypts new objects.
+    pub(crate) key_id: Option<u64>,
     transferred_bytes: Cell<u64>,
 }
 
@@ -44,6 +46,7 @@ impl Repository {
                 Box::new(PrefixStore::new(s3::open(bucket)?, prefix))
             }
             Some(_) => return Err(invalid(&"the scheme is unknown")),
+            None if location.starts_with("s3:") => return Err(invalid(&"a slash is missing")),
             None => {
                 std::fs::create_dir_all(location).map_err(|error| invalid(&error))?;
                 Box::new(
@@ -56,8 +59,14 @@ impl Repository {
         Ok(Self {
             store,
             cipher: key.map(|key| Cipher::new(key, KeyPurpose::Backup)),
+            key_id: key.map(|key| xxh3_64(&key.primary_key(KeyPurpose::Backup))),
             transferred_bytes: Cell::new(0),
         })
+    }
+
+    /// Whether there is a key.
+    pub fn is_encrypted(&self) -> bool {
+        self.cipher.is_some()
     }
 
     /// The size of all objects that were written or read so far.

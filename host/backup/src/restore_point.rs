@@ -16,6 +16,8 @@ pub struct RestorePoint {
     pub cluster: String,
     /// The backup has each command that was acknowledged before this time.
     pub time: TimestampMs,
+    /// All objects of this point have the key with this id.
+    pub(crate) key_id: Option<u64>,
     /// The components.
     pub components: BTreeSet<ComponentHash>,
     /// The partitions, including the metadata partition.
@@ -75,7 +77,7 @@ impl PartitionCopy {
         (0..self.store.count).map(move |index| self.chunk_path(partition, index))
     }
 
-    /// The paths of the log's objects, in order. They are found from the end, because interrupted backups leave others.
+    /// The paths of the log's objects, in order. Follows the chain backwards, to skip objects of interrupted backups.
     pub async fn log_paths(
         &self,
         repository: &Repository,

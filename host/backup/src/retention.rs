@@ -1,5 +1,6 @@
 //! Deletes old restore points, and the generations that only they need.
 
+use futures::TryStreamExt as _;
 use stead_model::TimestampMs;
 
 use crate::{
@@ -7,6 +8,10 @@ use crate::{
     repository::Repository,
     restore_point::{RestorePoint, partition_directory},
 };
+
+/// How many of the oldest remaining points are read, besides the latest point. With one writer, the oldest point has the
+/// oldest generations. But the points of a manual backup can lie between those of a continuous backup.
+const COMPARED_POINTS: usize = 100;
 
 /// Deletes the restore points before a time, unless there is no later point. Components are kept.
 ///
@@ -17,14 +22,24 @@ pub async fn delete_points_before(
     time: TimestampMs,
 ) -> Result<(), BackupError> {
     let points = RestorePoint::list(repository).await?;
-    let Some(oldest_kept) = points.range(time..).next() else { return Ok(()) };
-    let oldest_kept: RestorePoint = repository.get(&RestorePoint::path(*oldest_kept)).await?;
+    let compared =
+        points.range(time..).take(COMPARED_POINTS).chain(points.range(time..).next_back());
+    let kept: Vec<RestorePoint> = repository
+        .get_all(compared.copied().map(RestorePoint::path).collect())
+        .try_collect()
+        .await?;
+    let Some(oldest) = kept.first() else { return Ok(()) };
     for expired in points.range(..time) {
         repository.delete(&RestorePoint::path(*expired)).await?;
     }
-    for (partition, copy) in oldest_kept.partitions {
+    for partition in oldest.partitions.keys().copied() {
+        let needed = kept
+            .iter()
+            .filter_map(|point| point.partitions.get(&partition))
+            .map(|copy| copy.generation.clone())
+            .min();
         let directory = partition_directory(partition);
-        for generation in repository.list(&directory).await?.range(..copy.generation) {
+        for generation in repository.list(&directory).await?.range(..needed.unwrap_or_default()) {
             repository.delete_directory(&format!("{directory}/{generation}")).await?;
         }
     }

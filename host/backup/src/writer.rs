@@ -1,6 +1,8 @@
 //! Copies what a cluster has recorded since the last restore point.
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures::{StreamExt as _, stream};
 use stead_api::{BackupRequest, BackupResponse, Cut, ReplicaRead};
 use stead_model::{EntryId, NodeId, PartitionId, TimestampMs};
 
@@ -10,6 +12,7 @@ use crate::{
     restore_point::{PartitionCopy, RestorePoint, component_path},
 };
 
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(300);
 const CONCURRENT_PARTITIONS: usize = 4;
 /// A new copy of a store may be ahead of the cut, so another cut follows.
 const CUTS_MAX: usize = 4;
@@ -34,7 +37,7 @@ pub trait BackupSource {
 pub struct BackupWriter<'a> {
     repository: &'a Repository,
     /// What the repository has. After an error, this is ahead of the latest restore point.
-    copied: RestorePoint,
+    next_point: RestorePoint,
 }
 
 impl<'a> BackupWriter<'a> {
@@ -43,19 +46,22 @@ impl<'a> BackupWriter<'a> {
     /// # Errors
     /// If that point can't be read.
     pub async fn open(repository: &'a Repository, is_full: bool) -> Result<Self, BackupError> {
-        let mut copied = match RestorePoint::latest(repository, None).await {
+        let mut next_point = match RestorePoint::latest(repository, None).await {
             Err(BackupError::NoRestorePoint) => RestorePoint::default(),
             latest => latest?,
         };
+        // After a rotation, the new key alone must suffice.
+        let is_full = is_full || next_point.key_id != repository.key_id;
+        next_point.key_id = repository.key_id;
         let stored = repository.list("components").await?;
-        copied.components.retain(|hash| !is_full && stored.contains(&hash.to_string()));
-        for (partition, copy) in &mut copied.partitions {
+        next_point.components.retain(|hash| !is_full && stored.contains(&hash.to_string()));
+        for (partition, copy) in &mut next_point.partitions {
             // For example, a lifecycle rule of the bucket may have deleted old objects.
             if is_full || !copy.is_complete(repository, *partition).await? {
                 *copy = PartitionCopy::default();
             }
         }
-        Ok(Self { repository, copied })
+        Ok(Self { repository, next_point })
     }
 
     /// Writes a restore point with the cluster's present state.
@@ -68,8 +74,8 @@ impl<'a> BackupWriter<'a> {
     ) -> Result<RestorePoint, S::Error> {
         for nth in 0..CUTS_MAX {
             let cut = self.next_cut(source).await?;
-            let (repository, time) = (self.repository, self.copied.time);
-            let copies = self.copied.partitions.iter_mut().zip(cut.partitions.values());
+            let (repository, time) = (self.repository, self.next_point.time);
+            let copies = self.next_point.partitions.iter_mut().zip(cut.partitions.values());
             let updates = copies.map(|((partition, copy), (leader, end))| async move {
                 let replica = Replica { source, repository, partition: *partition, node: *leader };
                 let needs_store = copy.store.count == 0 || nth == 0 && has_long_log(copy);
@@ -78,35 +84,41 @@ impl<'a> BackupWriter<'a> {
                 }
                 Ok::<_, S::Error>(copy.last == *end)
             });
-            let reached: Vec<bool> =
-                stream::iter(updates).buffer_unordered(CONCURRENT_PARTITIONS).try_collect().await?;
+            // One failure doesn't cancel the other copies.
+            let results: Vec<_> =
+                stream::iter(updates).buffer_unordered(CONCURRENT_PARTITIONS).collect().await;
+            let reached: Vec<bool> = results.into_iter().collect::<Result<_, _>>()?;
             if !reached.contains(&false) {
                 self.copy_components(source, &cut).await?;
-                repository.put(&RestorePoint::path(time), &self.copied).await?;
-                return Ok(self.copied.clone());
+                repository.put(&RestorePoint::path(time), &self.next_point).await?;
+                return Ok(self.next_point.clone());
             }
         }
         Err(BackupError::LogPurged.into())
     }
 
     async fn next_cut<S: BackupSource>(&mut self, source: &S) -> Result<Cut, S::Error> {
-        let copied = &mut self.copied;
-        let positions = copied
+        let next_point = &mut self.next_point;
+        let positions = next_point
             .partitions
             .iter()
             .map(|(partition, copy)| (*partition, copy.last.index))
             .collect();
         let BackupResponse::Cut(cut) = source.call(BackupRequest::Cut(positions)).await? else {
-            return Err(BackupError::NotReturned("a cut").into());
+            return Err(BackupError::UnexpectedResponse("a cut").into());
         };
-        if !copied.cluster.is_empty() && copied.cluster != cut.cluster {
-            return Err(BackupError::OtherCluster(copied.cluster.clone()).into());
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        if now.abs_diff(Duration::from_millis(cut.time.get())) > CLOCK_SKEW_MAX {
+            return Err(BackupError::ClockSkew.into());
+        }
+        if !next_point.cluster.is_empty() && next_point.cluster != cut.cluster {
+            return Err(BackupError::OtherCluster(next_point.cluster.clone()).into());
         }
         // The time orders points and generations, also if a node's clock is behind.
-        copied.time = cut.time.max(copied.time.plus_ms(1));
-        (copied.cluster, copied.level) = (cut.cluster.clone(), cut.level);
+        next_point.time = cut.time.max(next_point.time.plus_ms(1));
+        (next_point.cluster, next_point.level) = (cut.cluster.clone(), cut.level);
         for partition in cut.partitions.keys() {
-            copied.partitions.entry(*partition).or_default();
+            next_point.partitions.entry(*partition).or_default();
         }
         Ok(cut)
     }
@@ -116,19 +128,19 @@ impl<'a> BackupWriter<'a> {
         source: &S,
         cut: &Cut,
     ) -> Result<(), S::Error> {
-        self.copied.components.retain(|hash| cut.components.contains_key(hash));
+        self.next_point.components.retain(|hash| cut.components.contains_key(hash));
         for (hash, is_deployed) in &cut.components {
-            if self.copied.components.contains(hash) {
+            if self.next_point.components.contains(hash) {
                 continue;
             }
             match source.call(BackupRequest::Component(*hash)).await? {
                 BackupResponse::Bytes(component) => {
                     self.repository.put(&component_path(*hash), &component).await?;
-                    self.copied.components.insert(*hash);
+                    self.next_point.components.insert(*hash);
                 }
                 // New nodes fetch only the deployed versions.
                 BackupResponse::Missing if !is_deployed => {}
-                _ => return Err(BackupError::NotReturned("a deployed component").into()),
+                _ => return Err(BackupError::UnexpectedResponse("a deployed component").into()),
             }
         }
         Ok(())
@@ -169,9 +181,9 @@ impl<S: BackupSource> Replica<'_, S> {
     }
 
     async fn copy_store(&self, time: TimestampMs) -> Result<PartitionCopy, S::Error> {
-        let not_returned = || Err(BackupError::NotReturned("a store").into());
+        let unexpected = || Err(BackupError::UnexpectedResponse("a store").into());
         let BackupResponse::Export(export, last) = self.read(ReplicaRead::OpenExport).await? else {
-            return not_returned();
+            return unexpected();
         };
         let generation = format!("{:015}-{export:x}", time.get());
         let mut copy = PartitionCopy { generation, base: last, last, ..PartitionCopy::default() };
@@ -182,7 +194,7 @@ impl<S: BackupSource> Replica<'_, S> {
                     self.repository.put(&copy.chunk_path(self.partition, index), &chunk).await?,
                 ),
                 BackupResponse::Missing => return Ok(copy),
-                _ => return not_returned(),
+                _ => return unexpected(),
             }
         }
     }

@@ -117,6 +117,11 @@ impl Cluster {
     ) -> Result<(Self, ClusterThreads), OpenError> {
         let directory = options.directory.clone();
         let (node, threads) = Node::open(options, ClusterMode::SingleNode)?;
+        // The node may have waited for a cluster before.
+        InitialReplication::of(&directory).finish().map_err(|source| OpenError::System {
+            action: "writing to the data directory",
+            source,
+        })?;
         node.wait_for_leadership()?;
         let removed = NodeBlocklist::default();
         let liveness =
@@ -204,8 +209,10 @@ impl Cluster {
             removed: removed.clone(),
             blocked,
         };
-        let initial_replication = InitialReplication::open(&directory, file.is_none())
-            .map_err(system("writing to the data directory"))?;
+        let initial_replication = InitialReplication::of(&directory);
+        if file.is_none() {
+            initial_replication.mark_pending().map_err(system("writing to the data directory"))?;
+        }
         let member = Member { state, faults, initial_replication, gossip, transport, liveness };
         let opened = Self::new(node, core, Some(member), &directory);
         let joining = Joining {

@@ -243,7 +243,7 @@ impl<G: ActorGuests> Core<G> {
             type_changes,
             view_changes,
             leases: Arc::new(EventLeases::new(consensus.clone(), Arc::clone(&catalog))),
-            pauses: Arc::default(),
+            pause: Arc::default(),
             replicas: Arc::new(ReplicaReader::new(consensus.clone(), count)),
             health: HealthReporter::new(consensus, partitions, problems),
             counters,
@@ -309,7 +309,7 @@ impl<G: ActorGuests> Core<G> {
                 types: Arc::clone(&self.type_sync),
                 catalog: Arc::clone(&self.catalog),
                 egress: self.egress.clone(),
-                pauses: Arc::clone(&self.server.pauses),
+                pause: Arc::clone(&self.server.pause),
                 leases: Arc::clone(&self.server.leases),
             };
             sender.run(deliveries, partitions.clone()).boxed()

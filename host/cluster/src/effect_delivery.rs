@@ -14,7 +14,7 @@ use stead_node::{
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
-    backup::delivery_pauses::DeliveryPauses, consumer_groups::leases::EventLeases,
+    backup::delivery_pause::DeliveryPause, consumer_groups::leases::EventLeases,
     metadata::type_sync::TypeSync, router::Router,
 };
 
@@ -31,7 +31,7 @@ pub(crate) struct EffectDelivery {
     pub types: Arc<TypeSync>,
     pub catalog: Arc<dyn TypeCatalog>,
     pub egress: Egress,
-    pub pauses: Arc<DeliveryPauses>,
+    pub pause: Arc<DeliveryPause>,
     pub leases: Arc<EventLeases>,
 }
 
@@ -70,7 +70,7 @@ impl EffectDelivery {
     async fn send(&self, delivery: &Delivery) -> Option<SentResult> {
         match delivery {
             Delivery::Command(command) => {
-                Some(self.pauses.outside(std::pin::pin!(self.send_command(command))).await)
+                Some(self.pause.run_unpaused(std::pin::pin!(self.send_command(command))).await)
             }
             Delivery::Http(delivery) => Some(self.send_http(delivery).await),
             Delivery::GroupEvent(delivery) => self.offer(delivery).await,

@@ -391,7 +391,7 @@ impl Service for Cluster {
     fn awaits_replicas(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let Some(member) = &self.0.member else { return false };
-            member.initial_replication.is_pending(self.cluster_status()).await
+            !member.initial_replication.finish_if_complete(self.cluster_status()).await
         })
     }
 

@@ -1,7 +1,7 @@
 //! Fills a new journal from a backup, while no Raft group runs.
 
 use std::{
-    sync::{Arc, mpsc},
+    sync::{Arc, OnceLock, Weak, mpsc},
     time::Duration,
 };
 
@@ -21,13 +21,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub struct RestoredJournal {
     journal: Journal,
     count: PartitionCount,
+    /// Set if the journal was closed because the disk is full.
+    disk_full: Arc<OnceLock<JournalError>>,
 }
 
 impl RestoredJournal {
     /// Creates the journal on an empty disk.
     pub fn create(disk: Arc<dyn Disk>, options: JournalOptions) -> Result<Self, JournalError> {
         let count = options.partitions;
-        Ok(Self { journal: Journal::open(disk, options, Arc::new(NoObserver))?.0, count })
+        let (journal, disk_full) =
+            (Journal::open(disk, options, Arc::new(NoObserver))?.0, Arc::default());
+        let (watched, error) = (journal.clone(), Arc::downgrade(&disk_full));
+        std::thread::spawn(move || close_when_disk_is_full(&watched, &error));
+        Ok(Self { journal, count, disk_full })
     }
 
     /// Starts to import a partition's store.
@@ -41,7 +47,10 @@ impl RestoredJournal {
         partition: PartitionId,
         import: StoreImport,
     ) -> Result<(), JournalError> {
-        self.journal.log(partition).install_store(&import.finish()?)
+        self.journal
+            .log(partition)
+            .install_store(&import.finish()?)
+            .map_err(|error| self.cause(error))
     }
 
     /// Appends entries, commits them, and waits until the store has them.
@@ -56,7 +65,7 @@ impl RestoredJournal {
         log.commit(last.index);
         self.journal.apply_without_delay(partition, last.index);
         while log.applied() < last {
-            log.failure().or_else(|| self.journal.disk_full_error()).map_or(Ok(()), Err)?;
+            log.failure().map_or(Ok(()), |error| Err(self.cause(error)))?;
             std::thread::sleep(POLL_INTERVAL);
         }
         log.release(last);
@@ -89,25 +98,35 @@ impl RestoredJournal {
                 })],
             )?;
         }
-        self.journal.close()
+        self.journal.close()?;
+        self.disk_full.get().cloned().map_or(Ok(()), Err)
     }
 
-    /// Waits until a write is durable. The journal itself would wait for disk space without limit.
+    /// Waits until a write is durable.
     fn write(
         &self,
         start: impl FnOnce(WriteCallback) -> Result<(), JournalError>,
     ) -> Result<(), JournalError> {
         let (sender, written) = mpsc::channel();
-        start(WriteCallback::new(move |result| _ = sender.send(result)))?;
-        loop {
-            match written.recv_timeout(POLL_INTERVAL) {
-                Ok(result) => return result,
-                Err(mpsc::RecvTimeoutError::Disconnected) => return Err(JournalError::Closed),
-                Err(mpsc::RecvTimeoutError::Timeout) => {
-                    self.journal.disk_full_error().map_or(Ok(()), Err)?
-                }
-            }
+        let started = start(WriteCallback::new(move |result| _ = sender.send(result)));
+        started
+            .and_then(|()| written.recv().unwrap_or(Err(JournalError::Closed)))
+            .map_err(|error| self.cause(error))
+    }
+
+    fn cause(&self, error: JournalError) -> JournalError {
+        self.disk_full.get().cloned().unwrap_or(error)
+    }
+}
+
+/// An open journal would wait for disk space without limit.
+fn close_when_disk_is_full(journal: &Journal, disk_full: &Weak<OnceLock<JournalError>>) {
+    while let Some(disk_full) = disk_full.upgrade() {
+        if let Some(error) = journal.disk_full_error() {
+            disk_full.get_or_init(|| error);
+            return drop(journal.close());
         }
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

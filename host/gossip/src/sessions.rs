@@ -6,6 +6,9 @@
 //!
 //! At first, a sender doesn't know the receiver's session id. The receiver then responds with a *challenge*: a datagram
 //! that has the same sequence number and no packet. The sender learns the id from it, and sends the packet again.
+//!
+//! An attacker who relays challenges can divert one of a sender's latest packets to another node, once. That is no worse than
+//! two nodes that swap their addresses, which gossip must tolerate anyway.
 
 use std::{
     collections::{BTreeMap, VecDeque},

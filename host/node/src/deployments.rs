@@ -263,6 +263,17 @@ impl Deployments {
         self.publish(&entity_type, Some(Arc::new(deployed)));
     }
 
+    /// Applies a new manifest's authentication to the previous version. That version is served while the new component is
+    /// compiled, and if it can't be loaded.
+    fn require_authentication(&self, new: &Manifest) {
+        if let Some(mut previous) = self.deployed_type(&new.entity_type)
+            && new.authentication.is_some()
+        {
+            Arc::make_mut(&mut previous).manifest.authentication.clone_from(&new.authentication);
+            self.publish(&new.entity_type, Some(previous));
+        }
+    }
+
     fn publish(&self, entity_type: &EntityType, deployed: Option<Arc<DeployedType>>) {
         let types = self.types();
         let others = types.iter().filter(|other| other.manifest.entity_type != *entity_type);
@@ -305,6 +316,7 @@ impl TypeCatalog for Deployments {
         }
         let current = metadata.current().cloned();
         let controls = metadata.subscription_controls.clone();
+        current.iter().for_each(|version| self.require_authentication(&version.manifest));
         self.metadata().insert(entity_type.clone(), metadata);
         match current {
             Some(version) => match self.load_stored(version.component) {

@@ -14,6 +14,9 @@ use crate::{Bounds, Content, Endpoint, Interface, Object, Shape};
 #[must_use]
 pub fn find_caller_conflicts(old: Interface<'_>, new: Interface<'_>) -> Vec<String> {
     let mut changes = Vec::new();
+    if old.manifest.authentication.is_some() && new.manifest.authentication.is_none() {
+        changes.push("authentication was removed, so anyone could call the type".into());
+    }
     for before in old.all_endpoints() {
         let (kind, name) =
             (if before.is_command { "command" } else { "query" }, &before.operation.name);

@@ -18,6 +18,7 @@ use stead_tests::{
     environment,
     node::{Node, free_port},
     recorder, sample,
+    small_disk::SmallDisk,
 };
 use tokio::task::JoinSet;
 
@@ -185,7 +186,7 @@ async fn check_caller(node: &Node, id: usize, acknowledged: u64) {
 }
 
 const HISTORY: &str = r#"
-fails() { if stead "${@:2}" 2>error || ! grep "$1" error; then echo "$*: $(cat error)" >&2; false; fi; }
+fails() { if timeout 60 stead "${@:2}" 2>error || ! grep "$1" error; then echo "$*: $(cat error)" >&2; false; fi; }
 deposit() { stead call account/confidential deposit '{"amount": 1}'; }
 generations() { [ "$(ls backup/partitions/*/*/store/0 | wc -l)" = $((5 * $1)) ]; }
 export STEAD_NODE_PARTITIONS=4
@@ -210,6 +211,7 @@ cp -r backup damaged; rm damaged/partitions/*/*/log/*
 fails "is missing" restore damaged --data 2
 cp backup/partitions/1/*/store/0 damaged/partitions/0/*/store
 fails "is damaged" restore damaged --data 2
+fails "a restore is incomplete" node --data 2 --ingress-listen 127.0.0.1:0 --admin-listen 127.0.0.1:0
 stead restore backup --data 2
 
 deposit
@@ -217,7 +219,8 @@ stead backup backup --full --keep 1h; generations 2
 rm backup/partitions/0/*/store/0
 stead backup backup --keep 0s; generations 1
 [ "$(stead restore backup --list | wc -l)" = 1 ]
-stead restore backup --data 3
+STEAD_BACKUP_KEY=new$STEAD_BACKUP_KEY,$STEAD_BACKUP_KEY stead backup backup
+STEAD_BACKUP_KEY=new$STEAD_BACKUP_KEY stead restore backup --data 3
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -231,6 +234,16 @@ async fn each_point_is_restored_and_damage_is_reported() {
             .env("STEAD_ADMIN", node.admin.to_string())
             .env("STEAD_INGRESS", node.ingress.to_string()),
     );
+    // The journal used to wait for space.
+    for size in ["3m", "40m"] {
+        let Some(_disk) = SmallDisk::mount(&fixture.path().join(size), size) else { break };
+        let full = cli::run(shell(
+            fixture.path(),
+            &format!("timeout 60 stead restore plain --data {size} --set node.partitions=4"),
+        ))
+        .await;
+        assert!(full.exit == 1 && full.stderr.contains("space"), "{full:?}");
+    }
     for balance in 1..=3 {
         let restored =
             Node::start(&fixture.path().join(balance.to_string()), &[FEW_PARTITIONS]).await;

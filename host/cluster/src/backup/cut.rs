@@ -1,6 +1,6 @@
 //! Determines a consistent cut of all partitions.
 //!
-//! All nodes pause their deliveries. Then the leaders report their commit indexes. A message that is handled before the cut
+//! All leaders pause their deliveries. Then they report their commit indexes. A message that is handled before the cut
 //! was sent before the pause, so its sender's entry was committed by then. A message that is completed before the cut
 //! had its result before the pause, so its receiver's entry was committed by then. Commands of clients are not paused.
 
@@ -22,13 +22,24 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The leader and the last committed entry of each partition.
 pub type Commits = BTreeMap<PartitionId, (NodeId, EntryId)>;
 
-/// Determines a cut. `copied` is where the backup continues.
+/// Determines a cut. `copied_through` is where the backup continues.
 pub async fn determine(
     rpc: &RpcClient,
     nodes: BTreeSet<NodeId>,
     count: PartitionCount,
-    copied: BTreeMap<PartitionId, LogIndex>,
+    copied_through: BTreeMap<PartitionId, LogIndex>,
 ) -> Result<Commits, CallError> {
+    // Any replica may be the leader at the next backup.
+    let nodes = rpc
+        .call_all(
+            nodes,
+            &Request::RetainLog { copied_through },
+            RESPONSE_TIMEOUT,
+            expect_response!(LogRetained),
+        )
+        .await
+        .into_keys()
+        .collect();
     let before = commits(rpc, &nodes).await;
     if let Some(partition) =
         count.all_and_metadata().find(|partition| !before.contains_key(partition))
@@ -36,20 +47,21 @@ pub async fn determine(
         return Err(CallError::unavailable(format!("partition {partition} has no leader")));
     }
     let id = rand::random();
-    let paused = confirmations(rpc, &nodes, Request::BeginCut { id, copied }).await;
+    let leaders = before.values().map(|(leader, _)| *leader).collect();
+    let paused = paused_nodes(rpc, &leaders, Request::BeginCut { id }).await;
     let cut = commits(rpc, &paused).await;
-    let paused = confirmations(rpc, &paused, Request::EndCut { id }).await;
+    let paused = paused_nodes(rpc, &paused, Request::EndCut { id }).await;
     let after = commits(rpc, &paused).await;
-    // Otherwise a node without a pause may have led a partition meanwhile.
+    // Equal terms prove that only paused nodes were leaders.
     let terms =
         |commits: &Commits| commits.values().map(|(_, entry)| entry.term).collect::<Vec<_>>();
     if terms(&before) == terms(&cut) && terms(&cut) == terms(&after) {
         return Ok(cut);
     }
-    Err(CallError::unavailable("a leader changed or responded late during the backup"))
+    Err(CallError::unavailable("a leader changed or responded late, or another backup is running"))
 }
 
-async fn confirmations(
+async fn paused_nodes(
     rpc: &RpcClient,
     nodes: &BTreeSet<NodeId>,
     request: Request,

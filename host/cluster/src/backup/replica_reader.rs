@@ -64,8 +64,13 @@ impl ReplicaReader {
         if last == EntryId::default() {
             return Err(unavailable("the partition is still being created"));
         }
-        if exports.len() >= EXPORTS_MAX {
-            return Err(unavailable("too many backups read from this node"));
+        // Failed backups leave their exports open.
+        let longest_idle =
+            exports.iter().min_by_key(|(_, (_, used_at))| *used_at).map(|(id, _)| *id);
+        if let Some(id) = longest_idle
+            && exports.len() >= EXPORTS_MAX
+        {
+            exports.remove(&id);
         }
         exports.insert(id, (Arc::new(export), Instant::now()));
         let reader = Arc::downgrade(&self);
@@ -78,7 +83,7 @@ impl ReplicaReader {
     }
 
     fn chunk(&self, id: u64, index: u64) -> Result<BackupResponse, CallError> {
-        // Closed, unless a chunk is returned.
+        // An error or the end of the store closes the export.
         let (export, _) =
             self.exports().remove(&id).ok_or_else(|| unavailable("the export was closed"))?;
         let Some(chunk) = export.chunk(index, READ_BYTES / 2).map_err(unavailable)? else {

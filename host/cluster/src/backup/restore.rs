@@ -1,7 +1,7 @@
 //! Creates the data directory of a new cluster's first node from a backup.
 //!
 //! The restored data gets a directory of its own within `node.data`. So it appears with one rename, and can be written
-//! beside a running node that still waits for a cluster. A pod has no other moment for that.
+//! beside a running node that still waits for a cluster. A pod's directory is reachable only while its node runs.
 
 use std::{
     fs, io,
@@ -46,6 +46,9 @@ pub enum RestoreError {
         "the node is in a cluster, and also has restored data in {0}; delete that directory, or set node.data to it"
     )]
     Ambiguous(PathBuf),
+    /// The node would start without the data that its operator expects.
+    #[error("a restore is incomplete; repeat `stead restore`, or delete {0} to start without data")]
+    Incomplete(PathBuf),
     /// A directory can't be written.
     #[error("the data directory can't be written: {0}")]
     Io(#[from] io::Error),
@@ -66,9 +69,12 @@ pub enum RestoreError {
 /// The directory that a node with this `node.data` uses.
 ///
 /// # Errors
-/// If the node has two sets of data.
+/// If the node has two sets of data, or only an incomplete restore.
 pub fn data_directory(data: &Path) -> Result<PathBuf, RestoreError> {
     match data.join(COMPLETE) {
+        _ if data.join(PARTIAL).exists() && !has_data(data)? => {
+            Err(RestoreError::Incomplete(data.join(PARTIAL)))
+        }
         restored if !restored.exists() => Ok(data.to_owned()),
         restored if has_data(data)? => Err(RestoreError::Ambiguous(restored)),
         restored => Ok(restored),
@@ -109,7 +115,7 @@ impl Restore {
         let partial = self.data.join(PARTIAL);
         self.journal.finish(Clock::system().now())?;
         if is_clustered {
-            InitialReplication::open(&partial, true)?;
+            InitialReplication::of(&partial).mark_pending()?;
             ClusterFile {
                 cluster: ClusterId(rand::random_range(1..=u128::MAX)),
                 is_creating: false,
@@ -123,7 +129,6 @@ impl Restore {
 }
 
 fn has_data(data: &Path) -> Result<bool, RestoreError> {
-    let ran_alone =
-        data.join("journal").exists() && !InitialReplication::open(data, false)?.is_marked();
+    let ran_alone = data.join("journal").exists() && !InitialReplication::of(data).is_pending();
     Ok(ran_alone || ClusterFile::load(data)?.is_some())
 }

@@ -15,28 +15,25 @@ pub struct InitialReplication {
 }
 
 impl InitialReplication {
-    pub fn open(directory: &Path, is_new_node: bool) -> io::Result<Self> {
-        let marker = directory.join("awaits-replicas");
-        if is_new_node {
-            std::fs::write(&marker, "")?;
-        }
-        Ok(Self { marker })
+    pub fn of(directory: &Path) -> Self {
+        Self { marker: directory.join("awaits-replicas") }
     }
 
-    pub fn is_marked(&self) -> bool {
+    pub fn mark_pending(&self) -> io::Result<()> {
+        std::fs::write(&self.marker, "")
+    }
+
+    pub fn finish(&self) -> io::Result<()> {
+        if self.is_pending() { std::fs::remove_file(&self.marker) } else { Ok(()) }
+    }
+
+    pub fn is_pending(&self) -> bool {
         self.marker.exists()
     }
 
-    pub async fn is_pending(&self, status: impl Future<Output = ClusterStatus>) -> bool {
-        if !tokio::fs::try_exists(&self.marker).await.unwrap_or(true) {
-            return false;
-        }
-        let is_complete = is_complete(&status.await);
-        if is_complete {
-            // If this fails, the next call tries again.
-            let _ = tokio::fs::remove_file(&self.marker).await;
-        }
-        !is_complete
+    /// Returns whether the replication is finished, now or earlier.
+    pub async fn finish_if_complete(&self, status: impl Future<Output = ClusterStatus>) -> bool {
+        !self.is_pending() || is_complete(&status.await) && self.finish().is_ok()
     }
 }
 

@@ -113,8 +113,10 @@ pub enum Request {
     FormatLevel,
 
     // Since `FormatLevel::BACKUP`:
-    /// Pause deliveries, and retain the log that a backup has not copied yet.
-    BeginCut { id: u64, copied: BTreeMap<PartitionId, LogIndex> },
+    /// Retain the log that a backup has not copied yet.
+    RetainLog { copied_through: BTreeMap<PartitionId, LogIndex> },
+    /// Pause deliveries.
+    BeginCut { id: u64 },
     /// Resume deliveries.
     EndCut { id: u64 },
     /// Return the last committed entry of each partition that the receiver leads.
@@ -170,6 +172,7 @@ pub enum Response {
     /// How many of the events were waiting for their acknowledgement.
     Acknowledged(u64),
     FormatLevel(LevelReport),
+    LogRetained(()),
     /// Whether deliveries have been paused since `BeginCut`.
     Paused(bool),
     Commits(Vec<(PartitionId, EntryId)>),

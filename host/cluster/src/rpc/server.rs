@@ -15,7 +15,7 @@ use super::{
     messages::{ComponentPart, Request, Response, decode_request, encode_response},
 };
 use crate::{
-    backup::{delivery_pauses::DeliveryPauses, replica_reader::ReplicaReader},
+    backup::{delivery_pause::DeliveryPause, replica_reader::ReplicaReader},
     consumer_groups::leases::EventLeases,
     entity_server::EntityServer,
     membership::node_blocklist::NodeBlocklist,
@@ -48,7 +48,7 @@ pub(crate) struct RpcServer<G: ActorGuests> {
     pub executor: Arc<StepExecutor>,
     pub controller: Arc<PlacementController>,
     pub drain: Drain,
-    pub pauses: Arc<DeliveryPauses>,
+    pub pause: Arc<DeliveryPause>,
     pub replicas: Arc<ReplicaReader>,
     pub level: Arc<ClusterLevel>,
     pub leases: Arc<EventLeases>,
@@ -69,6 +69,22 @@ impl<G: ActorGuests> RpcServer<G> {
             }
         };
         encode_response(&response)
+    }
+
+    /// Whether an anonymous client calls a type that authenticates its callers.
+    fn lacks_principal(&self, request: &Request) -> bool {
+        let address = match request {
+            Request::Command(command)
+                if command.principal.is_none() && !command.request_id.is_for_effect() =>
+            {
+                &command.address
+            }
+            Request::Query(query) if query.principal.is_none() => &query.address,
+            _ => return false,
+        };
+        self.catalog
+            .deployed_type(&address.entity_type)
+            .is_some_and(|deployed| deployed.manifest.authentication.is_some())
     }
 
     /// The groups of which this node is a member.
@@ -107,6 +123,11 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
         if self.removed.contains(from) && !matches!(request, Request::CheckAdmission) {
             let refused = Response::Refused("the sender was removed from the cluster".into());
             return std::future::ready(refused).boxed();
+        }
+        if from != self.consensus.node_id() && self.lacks_principal(&request) {
+            let reason =
+                "the type now needs a token, and the forwarding node has an earlier manifest";
+            return std::future::ready(Response::Refused(reason.into())).boxed();
         }
         // One future for each kind of request. A common one would be as large as the largest of
         // them, and be allocated for each command.
@@ -231,13 +252,15 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
             Request::FormatLevel => {
                 std::future::ready(Response::FormatLevel(self.level.report())).boxed()
             }
-            Request::BeginCut { id, copied } => {
-                self.consensus.retain_log_for_backup(copied);
-                self.pauses.begin(id);
-                std::future::ready(Response::Paused(true)).boxed()
+            Request::RetainLog { copied_through } => {
+                self.consensus.retain_log_for_backup(copied_through);
+                std::future::ready(Response::LogRetained(())).boxed()
+            }
+            Request::BeginCut { id } => {
+                std::future::ready(Response::Paused(self.pause.begin(id))).boxed()
             }
             Request::EndCut { id } => {
-                std::future::ready(Response::Paused(self.pauses.end(id))).boxed()
+                std::future::ready(Response::Paused(self.pause.end(id))).boxed()
             }
             Request::Commits => {
                 async move { Response::Commits(self.entities.commits().await) }.boxed()

@@ -100,7 +100,7 @@ fn types(text: Option<&str>) -> AdminResult<BTreeSet<EntityType>> {
 
 fn position_lost(position: FeedPosition) -> Problem {
     let detail = format!(
-        "the log entry of position {position} was lost with a quorum, and its events don't exist any \
+        "the log entry of position {position} was lost with a quorum or by a restore, and its events don't exist any \
          more; read the feed from the beginning"
     );
     Problem::new(StatusCode::GONE, "position-lost", detail)

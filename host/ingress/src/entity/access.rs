@@ -40,7 +40,7 @@ pub async fn authenticate(
     tokens.verify(token.ok_or_else(missing)?).await.map(Some).map_err(bearer_token::refused)
 }
 
-/// Like [`authenticate`], for stored data. That data outlasts the manifest that says who may read it.
+/// Like [`authenticate`], for stored data. Refuses undeployed types, because no manifest protects their data.
 pub async fn authenticate_reader(
     ingress: &Ingress,
     entity_type: &EntityType,
@@ -75,7 +75,7 @@ impl SharedData {
                 .is_some_and(|caller| !caller.has_read_scope)
             {
                 return Err(bearer_token::forbidden(format!(
-                    "the token lacks the read-scope of the type {source}"
+                    "the token lacks the read-scope of the type {source}, by default stead:read"
                 )));
             }
         }

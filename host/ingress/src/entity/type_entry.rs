@@ -21,7 +21,7 @@ pub struct TypeEntry {
     /// The type's name.
     pub entity_type: EntityType,
     /// Set if callers need a token.
-    pub tokens: Option<CallerTokens>,
+    pub tokens: Option<Arc<CallerTokens>>,
     /// Whether the type is a topic.
     pub is_topic: bool,
     operations: HashMap<Box<str>, Arc<OperationEntry>>,
@@ -61,7 +61,14 @@ pub enum OperationKind {
 
 impl TypeEntry {
     /// Builds the entry. This parses schemas, which is expensive.
-    pub fn new(deployed: &Arc<DeployedType>) -> Self {
+    pub fn new(deployed: &Arc<DeployedType>, previous: Option<&Self>) -> Self {
+        // Known keys are kept, because their issuer may be down at present.
+        let tokens = deployed.manifest.authentication.as_ref().map(|settings| {
+            let known = previous
+                .and_then(|previous| previous.tokens.clone())
+                .filter(|tokens| tokens.settings() == settings);
+            known.unwrap_or_else(|| Arc::new(CallerTokens::new(settings.clone())))
+        });
         let description = &deployed.description;
         let internal = &deployed.manifest.internal_commands;
         let is_public = |operation: &&Operation| !internal.contains(&operation.name);
@@ -77,7 +84,7 @@ impl TypeEntry {
         });
         Self {
             entity_type: deployed.manifest.entity_type.clone(),
-            tokens: deployed.manifest.authentication.clone().map(CallerTokens::new),
+            tokens,
             is_topic: deployed.is_topic(),
             operations: operations.collect(),
             commands: names(&description.commands),

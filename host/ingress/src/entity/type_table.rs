@@ -45,7 +45,7 @@ impl TypeTable {
             let name = deployed.manifest.entity_type.as_str();
             let entry = match previous.types.get(name) {
                 Some(entry) if Arc::ptr_eq(&entry.deployed, deployed) => Arc::clone(entry),
-                _ => Arc::new(TypeEntry::new(deployed)),
+                previous => Arc::new(TypeEntry::new(deployed, previous.map(AsRef::as_ref))),
             };
             types.insert(name.into(), entry);
         }

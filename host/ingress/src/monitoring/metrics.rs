@@ -107,6 +107,11 @@ impl Metrics {
             "Partitions with too few healthy replicas",
             cluster.under_replicated,
         );
+        self.gauge(
+            "cluster_missing_nodes",
+            "Further nodes that cluster.replicas needs",
+            cluster.replicas_configured.saturating_sub(cluster.replicas_target),
+        );
         let terms =
             self.gauges("cluster_partition_term", "Raft's term; each election increases it");
         for partition in &cluster.partitions {

@@ -97,6 +97,9 @@ impl CertificateFiles {
         &self,
         CertificateAndKey(chain, key): &CertificateAndKey,
     ) -> Result<TlsAcceptor, CertificateError> {
+        if chain.is_empty() {
+            return Err(error_in(&self.chain)("the file has no certificate"));
+        }
         let config = ServerConfig::builder_with_provider(stead_auth::crypto_provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports them")

@@ -261,6 +261,13 @@ impl Client {
             true => (ExitCode::Unreachable, format!("could not connect to {}: {cause}", self.url)),
             false => (exit_code, format!("no response from {}: {cause}", self.url)),
         };
+        if cause.contains("certificate") {
+            let hint = "SSL_CERT_FILE names a private certificate authority; the node's own certificate must not be one";
+            return SendError::NoResponse {
+                error: CliError::new(exit_code, message).hint(hint),
+                retriable: false,
+            };
+        }
         let error = CliError::new(exit_code, message).hint(format!(
             "is the node running? `stead node` starts one; {} sets the URL of another",
             self.setting

@@ -22,6 +22,8 @@ const ACTION: &str = "backing up";
 /// Together they outlast a failover.
 const ATTEMPTS_MAX: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How often a continuous backup checks that the objects still exist that it continues from.
+const REOPEN_INTERVAL: Duration = Duration::from_secs(300);
 const RETENTION_INTERVAL: Duration = Duration::from_secs(3_600);
 /// A continuous backup ends when it has failed for this long, so that its supervisor notices.
 const FAILING_MAX: Duration = Duration::from_secs(300);
@@ -66,6 +68,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         writer,
         keep: args.keep,
         retention_due: Instant::now(),
+        opened_at: Instant::now(),
     };
     backup.add_point().await?;
     let Some(every) = args.every else { return Ok(()) };
@@ -99,10 +102,15 @@ struct Backup<'a> {
     writer: BackupWriter<'a>,
     keep: Option<Duration>,
     retention_due: Instant,
+    opened_at: Instant,
 }
 
 impl Backup<'_> {
     async fn add_point(&mut self) -> Result<(), CliError> {
+        if self.opened_at.elapsed() >= REOPEN_INTERVAL {
+            self.writer = BackupWriter::open(self.repository, false).await?;
+            self.opened_at = Instant::now();
+        }
         let (start, before) = (Instant::now(), self.repository.transferred_bytes());
         let point = self.write_with_retries().await?;
         let (time, written, screen) = (
@@ -110,19 +118,19 @@ impl Backup<'_> {
             self.repository.transferred_bytes() - before,
             &self.session.screen,
         );
+        let encryption = if self.repository.is_encrypted() { "encrypted" } else { "not encrypted" };
         match screen.json {
             true => screen.json(&json!({"time": time, "written-bytes": written, "duration-ms": duration::as_ms(start.elapsed())}))?,
-            false => screen.line(format_args!("restore point {time}: wrote {} in {:.1} s", format_bytes(written), start.elapsed().as_secs_f64()))?,
+            false => screen.line(format_args!("restore point {time}: wrote {} ({encryption}) in {:.1} s", format_bytes(written), start.elapsed().as_secs_f64()))?,
         }
         if let Some(keep) = self.keep
             && Instant::now() >= self.retention_due
         {
             self.retention_due = Instant::now() + RETENTION_INTERVAL.min(keep);
-            delete_points_before(
-                self.repository,
-                TimestampMs(point.time.get().saturating_sub(duration::as_ms(keep))),
-            )
-            .await?;
+            let before = TimestampMs(point.time.get().saturating_sub(duration::as_ms(keep)));
+            if let Err(error) = delete_points_before(self.repository, before).await {
+                screen.warning(format_args!("old restore points were not deleted: {error}"));
+            }
         }
         Ok(())
     }

@@ -114,7 +114,7 @@ pub async fn deploy(file: &Path, session: &Session) -> Result<(), CliError> {
         screen.warning(escape_controls(problem));
     }
     if let Some(query) = status.queries.first() {
-        let ingress = &session.settings.ingress;
+        let ingress = session.ingress_url().await;
         screen.line(format_args!("try: curl '{ingress}/views/{name}/{query}'"))?;
     }
     Ok(())

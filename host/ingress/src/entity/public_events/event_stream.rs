@@ -168,6 +168,6 @@ pub fn no_public_events(name: &str) -> Problem {
 }
 
 fn position_lost() -> Problem {
-    let detail = "events that this client has read were lost with a quorum; start again without Last-Event-ID";
+    let detail = "events that this client has read were lost with a quorum or by a restore; start again without Last-Event-ID";
     Problem::new(StatusCode::GONE, "position-lost", detail)
 }

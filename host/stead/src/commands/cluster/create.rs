@@ -5,6 +5,9 @@ use stead_api::CreatedCluster;
 
 use crate::{client::Request, client_flags::ClientFlags, error::CliError, output::spinner};
 
+/// Longer than the node tries, so that the node's reason arrives.
+const TIMEOUT_MIN: std::time::Duration = std::time::Duration::from_secs(30);
+
 /// Create a cluster of new nodes.
 ///
 /// Run it once, against any node, when all cluster.expected-nodes have started. If the node is in a cluster or finds one,
@@ -19,7 +22,11 @@ pub struct Args {
 pub async fn run(args: &Args) -> Result<(), CliError> {
     let (session, action) = (args.client.open()?, "creating the cluster");
     let progress = spinner(&session.screen, action);
-    let response = session.admin.send(action, Request::new(Method::PUT, "/cluster")).await?;
+    let response = session
+        .admin
+        .with_timeout_min(TIMEOUT_MIN)
+        .send(action, Request::new(Method::PUT, "/cluster"))
+        .await?;
     drop(progress);
     match response.json(action)? {
         _ if session.screen.json => session.screen.document(&response.body),

@@ -1,0 +1,77 @@
+//! Pauses the delivery of messages and timers on this node, while a backup determines its cut.
+
+use std::{
+    ops::Range,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+/// A pause ends by itself, because the node that requested it may fail.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The id and the time of the latest pause.
+#[derive(Default)]
+pub struct DeliveryPause(Mutex<Option<(u64, Range<Instant>)>>);
+
+impl DeliveryPause {
+    /// Returns whether a pause begins. After a pause, deliveries run for at least as long, so backups can't stop them.
+    pub fn begin(&self, id: u64) -> bool {
+        let (mut latest, now) = (self.latest(), Instant::now());
+        let is_allowed =
+            latest.as_ref().is_none_or(|(_, time)| now >= time.end + (time.end - time.start));
+        if is_allowed {
+            *latest = Some((id, now..now + PAUSE_MAX));
+        }
+        is_allowed
+    }
+
+    /// Returns whether the pause has lasted until now.
+    pub fn end(&self, id: u64) -> bool {
+        match (&mut *self.latest(), Instant::now()) {
+            (Some((latest, time)), now) if *latest == id && now < time.end => {
+                time.end = now;
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// Runs a delivery. During a pause, it neither starts nor returns.
+    pub async fn run_unpaused<T>(&self, delivery: impl Future<Output = T>) -> T {
+        self.wait().await;
+        let result = delivery.await;
+        self.wait().await;
+        result
+    }
+
+    async fn wait(&self) {
+        while self.latest().as_ref().is_some_and(|(_, time)| Instant::now() < time.end) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn latest(&self) -> MutexGuard<'_, Option<(u64, Range<Instant>)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn pause_delays_start_and_result_until_it_expires() {
+        let (pause, start) = (DeliveryPause::default(), Instant::now());
+        assert!(pause.begin(1) && !pause.end(2) && pause.end(1) && pause.begin(2));
+        let delivery = async {
+            assert!(start.elapsed() >= PAUSE_MAX && !pause.end(2) && !pause.begin(3));
+            tokio::time::sleep(PAUSE_MAX).await;
+            assert!(pause.begin(3));
+        };
+        pause.run_unpaused(delivery).await;
+        assert!(start.elapsed() >= 3 * PAUSE_MAX);
+    }
+}
