@@ -409,7 +409,7 @@ impl Joining {
             ..TransportConfig::new(node.consensus().node_id(), epoch, id)
         };
         if let Some(secret) = &options.secret {
-            config.security = Arc::new(MutualTls::new(secret));
+            config.security = Arc::new(MutualTls::new(secret).map_err(JoinError::Tls)?);
         }
         let (transport, events) = Transport::start(
             config,

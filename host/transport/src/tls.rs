@@ -3,7 +3,7 @@
 //! All nodes derive the same key pair from the cluster's secret, and accept only peers that have this key. So there are no
 //! certificates that could expire, and the clocks don't matter.
 
-use std::sync::Arc;
+use std::{io, sync::Arc};
 
 use rustls::{
     ClientConfig, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, ServerConfig,
@@ -22,8 +22,14 @@ use rustls::{
     version::TLS13,
 };
 use stead_auth::{KeyPurpose, Secret, crypto_provider};
-use tokio::net::TcpStream;
+use tokio::{
+    io::Interest,
+    net::TcpStream,
+    runtime::{Builder, Handle},
+    sync::oneshot,
+};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::security::{ByteStream, ConnectionSecurity, StreamFuture};
 
@@ -34,12 +40,18 @@ const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x
 pub struct MutualTls {
     connector: TlsConnector,
     acceptor: TlsAcceptor,
+    /// Runs the handshakes of accepted connections. On the transport's thread, many handshakes would delay the pings of
+    /// open connections, whose peers would then connect again.
+    handshakes: Handle,
+    _stop_thread: oneshot::Sender<()>,
 }
 
 impl MutualTls {
-    /// Derives the keys.
-    #[must_use]
-    pub fn new(secret: &Secret) -> Self {
+    /// Derives the keys, and starts a thread.
+    ///
+    /// # Errors
+    /// If the thread can't be started.
+    pub fn new(secret: &Secret) -> io::Result<Self> {
         let own = Arc::new(key_pair(secret.primary_key(KeyPurpose::Transport)));
         let accepted = Arc::new(AcceptedKeys {
             keys: secret
@@ -63,7 +75,18 @@ impl MutualTls {
             .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(own)));
         // Connections last long, so resumption would gain nothing.
         server.send_tls13_tickets = 0;
-        Self { connector: Arc::new(client).into(), acceptor: Arc::new(server).into() }
+        let (runtime, (stop, stopped)) =
+            (Builder::new_current_thread().build()?, oneshot::channel());
+        let handshakes = runtime.handle().clone();
+        std::thread::Builder::new()
+            .name("stead-tls".into())
+            .spawn(move || runtime.block_on(stopped))?;
+        Ok(Self {
+            connector: Arc::new(client).into(),
+            acceptor: Arc::new(server).into(),
+            handshakes,
+            _stop_thread: stop,
+        })
     }
 }
 
@@ -76,7 +99,15 @@ impl ConnectionSecurity for MutualTls {
     }
 
     fn accept(&self, stream: TcpStream) -> StreamFuture<'_> {
-        Box::pin(async { Ok(split(self.acceptor.accept(stream).await?.into())) })
+        let acceptor = self.acceptor.clone();
+        let handshake = AbortOnDropHandle::new(self.handshakes.spawn(async move {
+            // A node that was busy or starting finds many connections whose clients have given up.
+            if stream.ready(Interest::READABLE).await?.is_read_closed() {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            acceptor.accept(stream).await
+        }));
+        Box::pin(async { Ok(split(handshake.await??.into())) })
     }
 }
 

@@ -19,6 +19,9 @@ pub enum JoinError {
     /// The transport can't start.
     #[error(transparent)]
     Transport(#[from] StartError),
+    /// The thread for TLS can't start.
+    #[error("TLS can't start: {0}")]
+    Tls(std::io::Error),
     /// The Raft groups of a new cluster can't be created.
     #[error("the cluster can't be created: {0}")]
     Create(#[from] MembershipError),

@@ -33,14 +33,14 @@ pub(crate) async fn connect(
 ) -> Result<ClientConnection, DisconnectReason> {
     let timing = &shared.config.timing;
     let timed_out = |timeout: Duration| DisconnectReason::ConnectTimeout { address, timeout };
-    let stream = timeout(timing.connect_timeout, open_stream(shared, address));
+    let stream = timeout(timing.connect_timeout, open_stream(address));
     let stream = stream.await.map_err(|_| timed_out(timing.connect_timeout))??;
     let connection =
         timeout(timing.handshake_timeout, greet(shared, stream, server, address, channel));
     connection.await.map_err(|_| timed_out(timing.handshake_timeout))?
 }
 
-async fn open_stream(shared: &Shared, address: SocketAddr) -> Result<ByteStream, DisconnectReason> {
+async fn open_stream(address: SocketAddr) -> Result<TcpStream, DisconnectReason> {
     let stream = TcpStream::connect(address).await.map_err(|error| {
         let cause = error.to_string();
         match error.kind() {
@@ -51,19 +51,20 @@ async fn open_stream(shared: &Shared, address: SocketAddr) -> Result<ByteStream,
         }
     })?;
     stream.set_nodelay(true).map_err(HandshakeError::Io)?;
-    Ok(shared.config.security.connect(stream).await.map_err(HandshakeError::Io)?)
+    Ok(stream)
 }
 
 async fn greet(
     shared: &Shared,
-    stream: ByteStream,
+    stream: TcpStream,
     server: NodeId,
     address: SocketAddr,
     channel: Channel,
 ) -> Result<ClientConnection, DisconnectReason> {
     let config = &shared.config;
     let limits = config.limits.get(channel);
-    let ByteStream { mut read, mut write } = stream;
+    let ByteStream { mut read, mut write } =
+        config.security.connect(stream).await.map_err(HandshakeError::Io)?;
     let hello = Hello {
         protocol: config.protocol,
         cluster: config.cluster,

@@ -181,9 +181,10 @@ async fn server_of_another_protocol_is_unreachable() {
 fn with_secrets(node: u128, letters: &str) -> TransportConfig {
     let secrets: Vec<_> = letters.chars().map(|letter| letter.to_string().repeat(32)).collect();
     match secrets.join(",").parse() {
-        Ok(secret) => {
-            TransportConfig { security: Arc::new(MutualTls::new(&secret)), ..config(node) }
-        }
+        Ok(secret) => TransportConfig {
+            security: Arc::new(MutualTls::new(&secret).expect("a thread")),
+            ..config(node)
+        },
         Err(_) => config(node),
     }
 }
@@ -203,4 +204,21 @@ async fn each_side_must_accept_the_others_secret() {
             assert_eq!(server.transport.client_connections(), 0, "{secrets:?}");
         }
     }
+}
+
+/// A busy node spent its time on the handshakes of clients that had given up, so that further clients gave up.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn abandoned_connection_gets_no_tls_handshake() {
+    let (security, listener) = (
+        with_secrets(1, "a").security,
+        tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port"),
+    );
+    let mut client =
+        TcpStream::connect(listener.local_addr().expect("an address")).expect("a connection");
+    // If TLS read this, it would report invalid data.
+    client.write_all(b"no TLS record").expect("written");
+    drop(client);
+    let (stream, _) = listener.accept().await.expect("a connection");
+    let error = security.accept(stream).await.err();
+    assert_eq!(error.map(|error| error.kind()), Some(std::io::ErrorKind::UnexpectedEof));
 }
