@@ -15,6 +15,13 @@ use crate::single_node::fixture::{FEW_PARTITIONS, Fixture};
 
 /// Restarts a node while callers that never retry use the other nodes. No request may fail.
 pub async fn restart_under_load(cluster: &mut Cluster, index: usize, callers: usize) {
+    // A deployment doesn't wait for a node whose connection is broken at that moment.
+    for node in cluster.running() {
+        node.wait_until("it has the type", async || {
+            node.admin_get("/types/recorder").await.status == 200
+        })
+        .await;
+    }
     let mut random = environment::random("restart");
     let prefix = format!("{}-", cluster.node(index).pid());
     let options = LoadOptions {
