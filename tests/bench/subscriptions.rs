@@ -80,10 +80,10 @@ async fn wait_until_sent(node: &Node) {
     }
 }
 
-/// The time from an event until the subscriber has recorded its own, while other clients use about half of the machine.
+/// The time from an event until the subscriber has recorded its own, at about half of the highest rate.
 async fn delay(node: &Node, extent: Extent) -> Figure {
     let seconds = format!("{}s", extent.slice_s * extent.slices as u64);
-    let arguments = ["--clients", "4", "--entities", "1000", "--duration", &seconds];
+    let arguments = ["--clients", "16", "--entities", "1000", "--duration", &seconds];
     let probes = async {
         for nth in 0..SAMPLES {
             let entity = format!("recorder/probe-{nth}");

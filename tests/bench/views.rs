@@ -86,11 +86,10 @@ async fn replace(node: &Node, events: u64) -> Figure {
     )
 }
 
-/// The time from the response to a command until the view has its event, while other clients use about
-/// half of the machine.
+/// The time from the response to a command until the view has its event, at about half of the highest rate.
 async fn lag(node: &Node, extent: Extent) -> Figure {
     let seconds = format!("{}s", extent.slice_s * extent.slices as u64);
-    let arguments = ["--clients", "4", "--entities", "1000", "--duration", &seconds];
+    let arguments = ["--clients", "16", "--entities", "1000", "--duration", &seconds];
     let mut lags: Vec<Duration> = Vec::new();
     let probes = async {
         for nth in 0..SAMPLES {
