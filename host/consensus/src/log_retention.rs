@@ -43,7 +43,7 @@ pub(crate) struct BackupPositions {
 }
 
 impl BackupPositions {
-    /// The index up to which the backup needs no entries. `None` if the last backup was too long ago.
+    /// The last index that the backup has copied. `None` if the last backup was too long ago.
     pub(crate) fn purge_limit(
         &self,
         partition: PartitionId,

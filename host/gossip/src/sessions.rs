@@ -1,8 +1,7 @@
 //! Replay protection for encrypted datagrams, without clocks.
 //!
 //! Each process has a random session id. A datagram has the session ids of sender and receiver, and a sequence number.
-//! The receiver accepts each number of a sender once. So a recorded datagram is useless for its receiver, for other nodes,
-//! and after a restart.
+//! The receiver accepts each number of a sender once. So no process accepts a replayed datagram, not even after a restart.
 //!
 //! At first, a sender doesn't know the receiver's session id. The receiver then responds with a *challenge*: a datagram
 //! that has the same sequence number and no packet. The sender learns the id from it, and sends the packet again.

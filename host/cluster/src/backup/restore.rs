@@ -23,7 +23,7 @@ use crate::membership::{
 const COMPLETE: &str = "restored";
 const PARTIAL: &str = "restored.partial";
 
-/// A restore in progress. All methods block. Nodes ignore the data until [`Self::finish`] has succeeded.
+/// A restore in progress. All methods block. A node refuses to start in the directory until [`Self::finish`] has succeeded.
 pub struct Restore {
     /// The new journal.
     pub journal: RestoredJournal,

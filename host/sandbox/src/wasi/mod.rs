@@ -5,7 +5,7 @@
 //!
 //! | interface | what a guest gets |
 //! |---|---|
-//! | stdout, stderr | lines in the node's log |
+//! | stdout, stderr | lines in the node's log, at the level `debug` |
 //! | stdin, arguments, environment | empty |
 //! | files, sockets, name lookup | the interface's error, because nothing can be opened |
 //! | wall clock, monotonic clock | the time of the call, while a command or query is handled |

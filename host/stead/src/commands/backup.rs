@@ -19,10 +19,10 @@ use crate::{
 };
 
 const ACTION: &str = "backing up";
-/// Together they outlast a failover.
+/// All attempts together take longer than a failover.
 const ATTEMPTS_MAX: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// How often a continuous backup checks that the objects still exist that it continues from.
+/// How often a continuous backup checks that its earlier objects still exist.
 const REOPEN_INTERVAL: Duration = Duration::from_secs(300);
 const RETENTION_INTERVAL: Duration = Duration::from_secs(3_600);
 /// A continuous backup ends when it has failed for this long, so that its supervisor notices.
