@@ -145,6 +145,7 @@ mod tests {
                 content_type: "application/json".into(),
             },
             clients: 1,
+            rate: None,
             threads: 1,
             entities: 1,
             duration: Duration::ZERO,

@@ -1,6 +1,7 @@
 //! The load generator behind `stead bench`, and two baselines to compare with.
 //!
 //! Each client sends a request, waits for the response, and sends the next one (closed loop).
+//! With a fixed rate, a client also waits until its next request is due.
 //! Clients are spread over a few threads that share only a counter. They speak raw HTTP/1.1,
 //! so that the generator takes little CPU time from a node on the same machine.
 

@@ -1,6 +1,6 @@
 //! The plan of a load test: what is sent, where to, and for how long.
 
-use std::{fmt::Display, net::SocketAddr, time::Duration};
+use std::{fmt::Display, net::SocketAddr, num::NonZeroU32, time::Duration};
 
 use super::Template;
 
@@ -31,6 +31,8 @@ pub struct Plan {
     pub operation: Operation,
     /// The number of clients, each with connections of its own.
     pub clients: usize,
+    /// The requests per second of all clients together. `None` sends as many as the server answers.
+    pub rate: Option<NonZeroU32>,
     /// The number of threads that run the clients.
     pub threads: usize,
     /// The number of entities.

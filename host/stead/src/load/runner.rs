@@ -1,4 +1,4 @@
-//! Runs a load test: closed-loop clients on a few threads.
+//! Runs a load test: clients on a few threads.
 
 use std::{
     cell::RefCell,
@@ -25,6 +25,8 @@ use super::{
 const RETRY_DELAY: Duration = Duration::from_millis(10);
 /// How long clients may wait for their last responses after the measured time.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// How often a client that waits for its next request checks whether the test has ended.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How the entity of a request is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +52,7 @@ pub enum Progress {
 struct Shared {
     plan: Plan,
     selection: EntitySelection,
+    started: Instant,
     /// The number of the next request.
     next: AtomicU64,
     /// Whether requests are counted: only in the measured time.
@@ -63,10 +66,27 @@ impl Shared {
         Arc::new(Self {
             plan,
             selection,
+            started: Instant::now(),
             next: AtomicU64::new(0),
             measuring: AtomicBool::new(measuring),
             stopping: AtomicBool::new(false),
         })
+    }
+
+    /// Waits until a request is due, and returns that time. `None` if the test ends before.
+    ///
+    /// Latencies count from this time. Otherwise a server that stalls would delay the requests that show the stall
+    /// (coordinated omission).
+    async fn wait_until_due(&self, number: u64) -> Option<Instant> {
+        let Some(rate) = self.plan.rate else { return Some(Instant::now()) };
+        let due = self.started + Duration::from_secs(number) / rate.get();
+        while let Some(left) = due.checked_duration_since(Instant::now()) {
+            tokio::time::sleep(left.min(STOP_CHECK_INTERVAL)).await;
+            if self.stopping.load(Ordering::Relaxed) {
+                return None;
+            }
+        }
+        Some(due)
     }
 
     /// The entity for a request, or `None` if there are no more requests.
@@ -103,7 +123,7 @@ pub fn run(plan: Plan, mut on_progress: impl FnMut(Progress)) -> io::Result<Load
 /// # Errors
 /// If the server can't be reached.
 pub fn run_once_per_entity(plan: Plan) -> io::Result<LoadReport> {
-    let shared = Shared::new(plan, EntitySelection::EachOnce, true);
+    let shared = Shared::new(Plan { rate: None, ..plan }, EntitySelection::EachOnce, true);
     let (started, cpu_time) = (Instant::now(), process_cpu_time());
     let counters = finish(start(&shared)?)?;
     let cpu_time = process_cpu_time().saturating_sub(cpu_time);
@@ -191,13 +211,13 @@ async fn run_client(shared: &Shared, counters: &RefCell<Counters>, leaders: &Ref
     while !shared.stopping.load(Ordering::Relaxed) {
         let number = shared.next.fetch_add(1, Ordering::Relaxed);
         let Some(entity) = shared.entity(number) else { return };
+        let Some(due) = shared.wait_until_due(number).await else { return };
         let counted = shared.measuring.load(Ordering::Relaxed);
-        let started = Instant::now();
         let result = client.send(number, entity).await;
         let failed = result.is_err();
         // A response after the measured time would distort the throughput.
         if counted && shared.measuring.load(Ordering::Relaxed) {
-            counters.borrow_mut().record(result, started.elapsed());
+            counters.borrow_mut().record(result, due.elapsed());
         }
         if failed {
             tokio::time::sleep(RETRY_DELAY).await;
@@ -226,6 +246,7 @@ mod tests {
                 content_type: "application/json".into(),
             },
             clients: 8,
+            rate: None,
             threads: 2,
             entities: 10,
             duration: Duration::from_millis(300),
@@ -243,6 +264,24 @@ mod tests {
         assert!(report.latencies.p50_us >= 1 && report.latencies.p50_us <= report.latencies.max_us);
         assert!(report.elapsed >= Duration::from_millis(300));
         assert!(report.cpu_us_per_request().is_some_and(|time| time > 0.0), "{report:?}");
+    }
+
+    #[test]
+    fn rate_limits_the_requests() {
+        let (server, started) = (EchoServer::start_thread(), Instant::now());
+        let plan = Plan { rate: 100.try_into().ok(), ..plan(server.address(), "/echo/") };
+        let report = run(plan, |_| ()).expect("run");
+        let due = started.elapsed().as_millis() / 10 + 1;
+        assert!((1..=due).contains(&report.succeeded.into()), "{report:?}");
+    }
+
+    #[test]
+    fn latency_includes_the_time_that_a_request_is_overdue() {
+        let server = EchoServer::start_thread();
+        let plan = Plan { rate: u32::MAX.try_into().ok(), ..plan(server.address(), "/echo/") };
+        let warmup = plan.warmup;
+        let report = run(plan, |_| ()).expect("run");
+        assert!(Duration::from_micros(report.latencies.p50_us) > warmup / 2, "{report:?}");
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod report;
 
 use std::{
     net::{SocketAddr, ToSocketAddrs as _},
+    num::NonZeroU32,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -54,6 +55,9 @@ pub struct Args {
     /// Number of concurrent clients
     #[arg(long, value_name = "COUNT", default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=60_000))]
     clients: u32,
+    /// Requests per second of all clients together; latencies count from when a request was due [default: no limit]
+    #[arg(long, value_name = "COUNT")]
+    rate: Option<NonZeroU32>,
     /// Number of entities
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
     entities: u64,
@@ -215,6 +219,7 @@ fn plan(args: &Args, target: Target, operation: Operation) -> Plan {
         target,
         operation,
         clients: usize::try_from(args.clients).unwrap_or(usize::MAX),
+        rate: args.rate,
         threads: usize::from(args.threads),
         entities: if args.hot { 1 } else { args.entities },
         duration: args.duration,

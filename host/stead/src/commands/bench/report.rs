@@ -104,6 +104,7 @@ impl BenchReport {
                 object.insert("command".into(), json!(args.command));
                 object.insert("query".into(), json!(args.query));
                 object.insert("clients".into(), json!(args.clients));
+                object.insert("rate".into(), json!(args.rate));
                 object.insert("entities".into(), json!(if args.hot { 1 } else { args.entities }));
             }
             document.insert("bench".into(), entities);
