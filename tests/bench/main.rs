@@ -8,6 +8,7 @@
 mod cluster;
 mod costs;
 mod followers;
+mod half_load;
 mod looping_guest;
 mod memory;
 mod message_latency;

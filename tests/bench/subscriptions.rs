@@ -12,19 +12,19 @@ use stead_tests::node::Node;
 use crate::{
     Extent,
     costs::{self, LOAD},
-    report::{Figure, median, quantile, quantiles, range},
+    half_load::{self, HalfLoad},
+    report::{Figure, median, range},
     stead_bench::{deploy_recorder, number, record},
 };
 
-/// How often the delay is measured.
-const SAMPLES: usize = 300;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The rate of events to one subscriber, the delay at half load, and what subscriptions cost commands.
+/// The rate of events to one subscriber, the lag at half load, and what subscriptions cost commands.
 pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     let node = Node::start(&directory.join("sent"), &[]).await;
     deploy_recorder(&node).await;
-    let mut figures = vec![rate(&node, directory, extent).await, delay(&node, extent).await];
+    let (highest_rate, rate) = rate(&node, directory, extent).await;
+    let mut figures = vec![rate, lag(&node, extent, highest_rate).await];
     drop(node);
     let deploy =
         async |node: &Node, nth: usize| subscribe(node, &format!("copy-{nth}"), "other").await;
@@ -42,7 +42,7 @@ async fn subscribe(node: &Node, subscriber: &str, event: &str) {
 }
 
 /// The events that a subscriber has handled per second, beside the rate of commands on another node.
-async fn rate(node: &Node, directory: &Path, extent: Extent) -> Figure {
+async fn rate(node: &Node, directory: &Path, extent: Extent) -> (f64, Figure) {
     let reference = Node::start(&directory.join("reference"), &[]).await;
     deploy_recorder(&reference).await;
     subscribe(node, "copy", "recorded").await;
@@ -61,11 +61,12 @@ async fn rate(node: &Node, directory: &Path, extent: Extent) -> Figure {
         commands.push(rate);
         ratios.push(per_second / rate);
     }
-    Figure::new(
+    let figure = Figure::new(
         "events recorded, and handled by a subscriber",
         format!("{:.0} a second: {:.2} × ({})", median(&handled), median(&ratios), range(&ratios)),
     )
-    .reference(format!("commands without a subscriber, {:.0} a second", median(&commands)))
+    .reference(format!("commands without a subscriber, {:.0} a second", median(&commands)));
+    (median(&handled), figure)
 }
 
 async fn wait_until_sent(node: &Node) {
@@ -80,32 +81,22 @@ async fn wait_until_sent(node: &Node) {
     }
 }
 
-/// The time from an event until the subscriber has recorded its own, at about half of the highest rate.
-async fn delay(node: &Node, extent: Extent) -> Figure {
-    let seconds = format!("{}s", extent.slice_s * extent.slices as u64);
-    let arguments = ["--clients", "16", "--entities", "1000", "--duration", &seconds];
-    let probes = async {
-        for nth in 0..SAMPLES {
-            let entity = format!("recorder/probe-{nth}");
-            let reply = node.call(&entity, "record", &json!({"serial": "x"})).await;
-            assert!(reply.status.is_success(), "{}", reply.text());
-            tokio::time::sleep(POLL_INTERVAL * 4).await;
-        }
-    };
-    let (result, ()) = tokio::join!(record(node, &arguments), probes);
+/// The time from each event until the subscriber has recorded its own, at half of the highest rate.
+async fn lag(node: &Node, extent: Extent, highest_rate: f64) -> Figure {
+    let load = HalfLoad::run(node, extent, highest_rate).await;
     wait_until_sent(node).await;
-    let mut delays = Vec::new();
-    for nth in 0..SAMPLES {
-        let [event, copy] = [
-            node.events(&format!("recorder/probe-{nth}")).await,
-            node.events(&format!("copy/probe-{nth}")).await,
-        ]
-        .map(|events| events[0]["recorded-at"].as_u64().expect("a time"));
-        delays.push(Duration::from_millis(copy.saturating_sub(event)));
+    let time = |event: &Value| event["recorded-at"].as_u64().expect("a time");
+    let mut lags = Vec::new();
+    for nth in 0..half_load::ENTITIES {
+        let id = format!("{}{nth}", half_load::ID_PREFIX);
+        let events = node.events(&format!("recorder/{id}")).await;
+        let copies = node.events(&format!("copy/{id}")).await;
+        assert_eq!(events.len(), copies.len(), "the events of {id}");
+        let pairs = events.iter().zip(&copies);
+        lags.extend(
+            pairs
+                .map(|(event, copy)| Duration::from_millis(time(copy).saturating_sub(time(event)))),
+        );
     }
-    let text = quantiles(&mut delays);
-    let is_met = quantile(&delays, 99) <= Duration::from_millis(50);
-    Figure::new("delay from an event until the subscriber has recorded its own", text)
-        .reference(format!("beside {:.0} commands a second", number(&result, "/bench/per-second")))
-        .budget("p99 ≤ 50 ms", is_met)
+    load.figure("from an event until the subscriber has recorded its own", lags)
 }

@@ -5,14 +5,16 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures::future::join_all;
 use http::Method;
 use serde_json::{Value, json};
 use stead_tests::{environment, node::Node, recorder};
 
 use crate::{
     Extent, costs,
-    report::{Figure, MIB, quantile, quantiles},
-    stead_bench::{number, record, start_node},
+    half_load::{self, HalfLoad},
+    report::{Figure, MIB, median, quantiles},
+    stead_bench::{record, start_node},
 };
 
 /// Counts the events of each entity.
@@ -24,7 +26,7 @@ const COUNTS: &str = "
     select count from counts where entity = :entity;
 ";
 /// How often the lag is measured.
-const SAMPLES: usize = 300;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A new view over many events, another one that replaces it, the lag, and the rate of commands beside views.
@@ -86,31 +88,44 @@ async fn replace(node: &Node, events: u64) -> Figure {
     )
 }
 
-/// The time from the response to a command until the view has its event, at about half of the highest rate.
+/// How many events per second are recorded and get into the view.
+async fn highest_rate(node: &Node, extent: Extent) -> f64 {
+    let seconds = format!("{}s", extent.slice_s);
+    let arguments = [&costs::LOAD[..], &["--duration", &seconds]].concat();
+    let mut rates = Vec::new();
+    for _ in 0..extent.slices {
+        let (start, before) = (Instant::now(), node.status().await.events);
+        record(node, &arguments).await;
+        let events = node.status().await.events;
+        wait_until_read(node, 1, events).await;
+        rates.push((events - before) as f64 / start.elapsed().as_secs_f64());
+    }
+    median(&rates)
+}
+
+/// The time from the response to a command until the view has its event, at half of the highest rate.
 async fn lag(node: &Node, extent: Extent) -> Figure {
-    let seconds = format!("{}s", extent.slice_s * extent.slices as u64);
-    let arguments = ["--clients", "16", "--entities", "1000", "--duration", &seconds];
-    let mut lags: Vec<Duration> = Vec::new();
-    let probes = async {
-        for nth in 0..SAMPLES {
-            let entity = format!("recorder/probe-{nth}");
-            let reply = node.call(&entity, "record", &json!({"serial": "x"})).await;
-            assert!(reply.status.is_success(), "{}", reply.text());
-            let acknowledged = Instant::now();
-            let path = format!("/views/counts/of?entity=probe-{nth}");
-            while node.get_json(&path).await == json!([]) {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-            lags.push(acknowledged.elapsed());
-            tokio::time::sleep(POLL_INTERVAL * 10).await;
-        }
-    };
-    let (result, ()) = tokio::join!(record(node, &arguments), probes);
-    let text = quantiles(&mut lags);
-    let is_met = quantile(&lags, 99) <= Duration::from_millis(50);
-    Figure::new("a view behind its journal", text)
-        .reference(format!("beside {:.0} commands a second", number(&result, "/bench/per-second")))
-        .budget("p99 ≤ 50 ms", is_met)
+    let highest_rate = highest_rate(node, extent).await;
+    // A sample doesn't wait for the previous one, so that a stall counts with its whole duration.
+    let starts = (0..).map(|nth| (nth, SAMPLE_INTERVAL * nth));
+    let starts = starts.take_while(|(_, start)| *start < half_load::duration(extent));
+    let samples = starts.map(|(nth, start)| async move {
+        tokio::time::sleep(start).await;
+        sample_lag(node, &format!("probe-{nth}")).await
+    });
+    let (load, lags) = tokio::join!(HalfLoad::run(node, extent, highest_rate), join_all(samples));
+    load.figure("from the response to a command until the view has its event", lags)
+}
+
+async fn sample_lag(node: &Node, id: &str) -> Duration {
+    let reply = node.call(&format!("recorder/{id}"), "record", &json!({"serial": "x"})).await;
+    assert!(reply.status.is_success(), "{}", reply.text());
+    let acknowledged = Instant::now();
+    let path = format!("/views/counts/of?entity={id}");
+    while node.get_json(&path).await == json!([]) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    acknowledged.elapsed()
 }
 
 async fn deploy(node: &Node, view: &str, sql: &str) {
