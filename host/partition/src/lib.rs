@@ -25,6 +25,7 @@ mod counters;
 mod delivery;
 mod deployment;
 mod engine;
+mod feed_cache;
 mod guests;
 mod input;
 mod outbox;

@@ -115,8 +115,7 @@ struct InFlightBatch {
     number: BatchNumber,
     /// The effects of its outcomes, without the log entry, which isn't known yet.
     effects: Vec<PendingEffect>,
-    /// Whether subscriptions wait for its events.
-    has_subscribed_events: bool,
+
     /// Whether an operator has resolved dead letters. Only the store has what they send.
     has_resolved_letters: bool,
     /// The effects of earlier outcomes whose completion it records.
@@ -376,8 +375,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                     if let Some(shortage) = (context.disk_shortage)() {
                         self.refused = Some((batch, AppendError::DiskFull(shortage)));
                     } else if let Some(leadership) = &mut self.leadership {
-                        let has_subscribed_events =
-                            leadership.subscriptions.has_subscribed_events(&items);
+                        leadership.subscriptions.cache_events(batch, appended_at, &items);
                         items.extend(leadership.subscriptions.take_unrecorded(batch));
                         let completed = leadership.outbox.take_unrecorded();
                         let effects = effects_of(&items);
@@ -389,7 +387,6 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                         let in_flight = InFlightBatch {
                             number: batch,
                             effects,
-                            has_subscribed_events,
                             has_resolved_letters,
                             completed,
                         };
@@ -500,9 +497,8 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             match result {
                 Ok(index) => {
                     if let Some(batch) = leadership.in_flight.pop_front() {
-                        let has_subscribed_events = batch.has_subscribed_events;
                         leadership.batch_committed(index, batch);
-                        if has_subscribed_events || leadership.outbox.can_load() {
+                        if leadership.subscriptions.awaits_store() || leadership.outbox.can_load() {
                             self.engine_actions.push(Action::ApplyForSubscriptions);
                         }
                     }
@@ -544,7 +540,7 @@ impl<G: Guests, C> LeaderTerm<G, C> {
         if batch.has_resolved_letters {
             self.outbox.read_later(index);
         }
-        self.subscriptions.recorded(batch.number, &self.outbox);
+        self.subscriptions.recorded(batch.number, EntryId { term: self.term, index }, &self.outbox);
     }
 
     fn add_effects(&mut self, index: LogIndex, effects: Vec<PendingEffect>) {

@@ -1,0 +1,152 @@
+//! The events that are committed and not yet applied to the store, in the leader's memory.
+//!
+//! The store applies entries in batches, and not at all during a checkpoint. Subscriptions that have read all earlier events
+//! read the cache instead, so they don't wait for the store.
+
+use std::collections::VecDeque;
+
+use stead_model::{
+    EntityType, EntryId, Event, FeedPosition, Item, Lifecycle, LogIndex, RecordedEvent,
+    SequenceNumber, TimestampMs,
+};
+
+use crate::{BatchNumber, FeedEvent, FeedPage};
+
+/// The most memory of a partition's committed events. The oldest events are evicted.
+const BYTES_MAX: usize = 1 << 20;
+
+/// The subscribed events of consecutive log entries.
+#[derive(Default)]
+pub struct FeedCache {
+    /// The cache has all subscribed events of the entries after this index, up to `last`.
+    starts_after: LogIndex,
+    /// The last entry that is known to be committed.
+    last: LogIndex,
+    events: VecDeque<(FeedPosition, FeedEvent)>,
+    bytes: usize,
+    /// Oldest first.
+    uncommitted: VecDeque<UncommittedEvents>,
+}
+
+struct UncommittedEvents {
+    batch: BatchNumber,
+    /// Each event has its number among all events of the batch, starting at 1.
+    events: Vec<(u32, FeedEvent)>,
+}
+
+impl FeedCache {
+    /// Copies the subscribed events of a batch. They can be read when the batch is committed.
+    pub fn append(
+        &mut self,
+        batch: BatchNumber,
+        at: TimestampMs,
+        items: &[Item],
+        is_subscribed: impl Fn(&EntityType, &Event) -> bool,
+    ) {
+        let (mut events, mut number) = (Vec::new(), 0);
+        for item in items {
+            let Item::Outcome(outcome) = item else { continue };
+            // The store never shows these events either.
+            let is_purged = outcome.lifecycle == Lifecycle::DeletedPurgingEvents;
+            for (event, sequence) in outcome.events.iter().zip(outcome.first_sequence.get()..) {
+                number += 1;
+                if !is_purged && is_subscribed(&outcome.address.entity_type, event) {
+                    let (from, sequence) = (outcome.address.clone(), SequenceNumber(sequence));
+                    let recorded = RecordedEvent { from, sequence, at, event: event.clone() };
+                    events.push((number, FeedEvent { recorded, trace: outcome.effect_trace() }));
+                }
+            }
+        }
+        self.uncommitted.push_back(UncommittedEvents { batch, events });
+    }
+
+    /// Makes the events of a batch readable.
+    pub fn commit(&mut self, batch: BatchNumber, entry: EntryId) {
+        // Earlier batches have failed.
+        self.uncommitted.retain(|uncommitted| uncommitted.batch >= batch);
+        let Some(committed) = self.uncommitted.pop_front_if(|oldest| oldest.batch == batch) else {
+            // The cache was cleared since the batch was appended.
+            return self.evict_through(entry.index);
+        };
+        if entry.index <= self.last {
+            // The store has applied the entry already.
+            return;
+        }
+        if entry.index != self.last.next() {
+            // The entries in between are unknown, and may have events.
+            self.evict_through(LogIndex(entry.index.get() - 1));
+        }
+        self.last = entry.index;
+        for (number, event) in committed.events {
+            self.bytes += memory_bytes(&event);
+            self.events.push_back((FeedPosition { entry, number }, event));
+        }
+        while self.bytes > BYTES_MAX
+            && let Some((oldest, _)) = self.events.front()
+        {
+            self.evict_through(oldest.entry.index);
+        }
+    }
+
+    /// Evicts the events of all entries up to a committed entry.
+    pub fn evict_through(&mut self, index: LogIndex) {
+        self.starts_after = self.starts_after.max(index);
+        self.last = self.last.max(index);
+        while let Some((_, event)) =
+            self.events.pop_front_if(|(position, _)| position.entry.index <= index)
+        {
+            self.bytes -= memory_bytes(&event);
+        }
+    }
+
+    /// Evicts all events, including the uncommitted events. Necessary when further events become subscribed.
+    pub fn clear(&mut self) {
+        self.uncommitted.clear();
+        self.evict_through(self.last);
+    }
+
+    /// The last entry whose events can only be read from the store.
+    pub fn starts_after(&self) -> LogIndex {
+        self.starts_after
+    }
+
+    /// The entry of the newest event, or [`Self::starts_after`] if the cache is empty.
+    pub fn end(&self) -> LogIndex {
+        self.events.back().map_or(self.starts_after, |(position, _)| position.entry.index)
+    }
+
+    /// Reads like [`StoreReader::feed`](crate::StoreReader::feed). The caller must have read all events up to
+    /// [`Self::starts_after`].
+    pub fn read(
+        &self,
+        after: FeedPosition,
+        entity_type: &EntityType,
+        count_max: usize,
+        bytes_max: usize,
+    ) -> FeedPage {
+        let mut page = FeedPage { events: Vec::new(), position: after, is_last: true };
+        let first = self.events.partition_point(|(position, _)| *position <= after);
+        let mut bytes = 0;
+        for (position, event) in self.events.range(first..) {
+            if event.recorded.from.entity_type == *entity_type {
+                bytes += event_bytes(event);
+                if !page.events.is_empty() && (page.events.len() >= count_max || bytes > bytes_max)
+                {
+                    page.is_last = false;
+                    break;
+                }
+                page.events.push(event.clone());
+            }
+            page.position = *position;
+        }
+        page
+    }
+}
+
+fn event_bytes(event: &FeedEvent) -> usize {
+    event.recorded.event.name.len() + event.recorded.event.body.len()
+}
+
+fn memory_bytes(event: &FeedEvent) -> usize {
+    size_of::<(FeedPosition, FeedEvent)>() + event_bytes(event)
+}
