@@ -331,7 +331,7 @@ impl Journal {
             durable.insert(store.partition, store.durable().index);
         }
         if result.is_ok() && !durable.is_empty() {
-            result = self.0.log.delete_segments(&durable);
+            result = self.0.log.delete_segments(&durable, std::time::Duration::ZERO);
         }
         self.0.close_files();
         result

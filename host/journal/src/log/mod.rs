@@ -30,7 +30,8 @@ mod writer;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, atomic::Ordering},
+    time::{Duration, Instant},
 };
 
 pub(crate) use compaction::remove_interrupted_compaction;
@@ -90,6 +91,8 @@ pub(crate) struct Log {
     acknowledges_before_sync: bool,
     /// Segments that a compacted one has replaced, and whose files aren't deleted yet.
     replaced_segments: Mutex<Vec<FullSegment>>,
+    /// Locked for reading while entries are read from a segment. No deleted segment is truncated meanwhile.
+    segment_reads: RwLock<()>,
     writer: Worker<LogWriter>,
 }
 
@@ -152,6 +155,7 @@ impl Log {
             cache_bytes,
             acknowledges_before_sync,
             replaced_segments: Mutex::default(),
+            segment_reads: RwLock::default(),
             writer,
         })
     }
@@ -357,6 +361,7 @@ impl Log {
             Some(ReadSource::Missing) | None => return Ok(Vec::new()),
         };
         let path = path_of(extent.group.segment);
+        let _reading = self.segment_reads.read().unwrap_or_else(PoisonError::into_inner);
         let entries = self.open_segment(&path)?.extent(&extent, partition)?;
         let wanted = entries.into_iter().filter(|e| e.index >= from && e.index < until);
         Ok(wanted.map(Arc::new).collect())
@@ -401,20 +406,31 @@ impl Log {
 
     /// Deletes segments that no partition needs: the oldest, and those behind compacted ones.
     /// `durable` has the last durable entry of each store.
+    /// Their space is freed gradually for up to `free_time_max`, and the rest at once.
     pub(crate) fn delete_segments(
         &self,
         durable: &BTreeMap<PartitionId, LogIndex>,
+        free_time_max: Duration,
     ) -> Result<(), JournalError> {
+        let deadline = Instant::now() + free_time_max;
         // First, because they are only superfluous while the compacted segment exists.
         self.delete_replaced_segments()?;
         while let Some(segment) = self.unneeded_segment(durable) {
             for mut tail in self.shared.tails() {
                 tail.remove_segments(segment.first_record..segment.next_record);
             }
+            // The open file keeps its space after its removal.
+            let file = self.disk.open(&segment.path);
             // Each deletion is synced before the next, so that segments disappear in order.
             self.remove_file(&segment)?;
-            let mut full_segments = lock(&self.shared.full_segments);
-            full_segments.retain(|other| other.first_record != segment.first_record);
+            lock(&self.shared.full_segments)
+                .retain(|other| other.first_record != segment.first_record);
+            // Later readers can't open the segment.
+            let has_no_reader = self.segment_reads.try_write().is_ok();
+            if has_no_reader && let Err(error) = file.and_then(|file| file.free_gradually(deadline))
+            {
+                tracing::debug!(%error, "the space of a deleted log segment is freed at once");
+            }
         }
         Ok(())
     }
