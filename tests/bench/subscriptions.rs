@@ -17,6 +17,8 @@ use crate::{
     stead_bench::{deploy_recorder, number, record},
 };
 
+/// The pause before the lag is measured. A virtual machine can stall in the seconds after the reference node is killed.
+const RECOVERY_TIME: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The rate of events to one subscriber, the lag at half load, and what subscriptions cost commands.
@@ -83,6 +85,7 @@ async fn wait_until_sent(node: &Node) {
 
 /// The time from each event until the subscriber has recorded its own, at half of the highest rate.
 async fn lag(node: &Node, extent: Extent, highest_rate: f64) -> Figure {
+    tokio::time::sleep(RECOVERY_TIME).await;
     let load = HalfLoad::run(node, extent, highest_rate).await;
     wait_until_sent(node).await;
     let time = |event: &Value| event["recorded-at"].as_u64().expect("a time");
