@@ -24,6 +24,7 @@ use crate::{
     authorizer::{self, Access},
     event_parameters::EventParameter,
     sql_text::{self, Part},
+    statement_size,
     time_limit::TimeLimit,
 };
 
@@ -366,7 +367,10 @@ fn prepare<'a>(
     database: &'a Connection,
     statement: &SqlStatement,
 ) -> Result<Statement<'a>, ViewError> {
-    database.prepare(&statement.sql).map_err(|error| statement.error(&error))
+    let prepared = database.prepare(&statement.sql).map_err(|error| statement.error(&error))?;
+    statement_size::check(database, &prepared, &statement.sql)
+        .map_err(|error| statement.error(&error))?;
+    Ok(prepared)
 }
 
 /// The names of a statement's parameters, with their first character. Parameters without a name are listed
@@ -413,6 +417,12 @@ mod tests {
             }
             other => panic!("{text}\n{other:?}"),
         }
+    }
+
+    #[test]
+    fn statement_with_too_many_calls_is_refused() {
+        let condition = ["id like :pattern"; 21].join(" or ");
+        check_error(&format!("{TABLE}-- on: a/b\ndelete from t where {condition};"), 3, "21 calls");
     }
 
     #[test]

@@ -18,6 +18,7 @@ mod quadratic_functions;
 mod query;
 mod read_your_writes;
 mod sql_text;
+mod statement_size;
 mod time_limit;
 mod views;
 

@@ -7,13 +7,16 @@ use std::{
 };
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use rusqlite::{Connection, ErrorCode, OpenFlags, Row, Statement, types::ValueRef};
+use rusqlite::{
+    Connection, ErrorCode, OpenFlags, Row, Statement, StatementStatus, types::ValueRef,
+};
 use stead_api::{ViewError, ViewParameter};
 
 use crate::{
     authorizer::{self, Access},
     definition::{NamedQuery, column_names, parameter_names},
     sql_text::{self, Part},
+    statement_size,
     time_limit::TimeLimit,
 };
 
@@ -90,6 +93,11 @@ impl QueryConnection {
             let mut statement = prepared.map_err(|error| query_error(&error))?;
             if statement.column_count() == 0 {
                 return Err(ViewError::Query("the statement returns no rows; use `select`".into()));
+            }
+            // A cached statement was checked before its first run.
+            if statement.get_status(StatementStatus::Run) == 0 {
+                statement_size::check(&self.connection, &statement, sql)
+                    .map_err(|error| query_error(&error))?;
             }
             bind(&mut statement, parameters)?;
             read_rows(&mut statement)

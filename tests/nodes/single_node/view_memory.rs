@@ -12,8 +12,9 @@ async fn hostile_query_gets_limited_memory() {
     let view = root().join("samples/account/balances.sql");
     assert_eq!(stead(&node, &["deploy", view.to_str().expect("a text")]).await.exit, 0);
     // All arguments of a function are in memory at the same time.
-    let values: Vec<_> = (0..900).map(|nth| format!("zeroblob(1000000) || {nth}")).collect();
-    let sql = format!("select length(max({})) as a", values.join(", "));
+    let values: Vec<_> = (0..900).map(|nth| format!("large || {nth}")).collect();
+    let table = "with t as materialized (select zeroblob(1000000) as large)";
+    let sql = format!("{table} select length(max({})) as a from t", values.join(", "));
     let refused = stead(&node, &["sql", "balances", &sql]).await;
     assert!(refused.stderr.contains("more than 512 MiB"), "{refused:?}");
     assert_eq!(stead(&node, &["sql", "balances", "select count(*) from balances"]).await.exit, 0);

@@ -93,3 +93,30 @@ async fn hostile_statements_are_refused_or_stopped() {
     // The view still works.
     assert_eq!(node.query("select sum(total) as t from sums").await.as_deref(), Ok(r#"[{"t":6}]"#));
 }
+
+/// SQLite checks the time limit only between rows. One row with thousands of calls of `like` took minutes.
+#[tokio::test]
+async fn hostile_row_with_many_calls_is_refused() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = node_with_sums(directory.path()).await;
+    // Each subquery doubles the expression in the compiled statement.
+    let doubled = |expression: &str, times| {
+        let innermost = format!("select {expression} as a from sums");
+        (0..times).fold(innermost, |inner, _| format!("select a + a as a from ({inner})"))
+    };
+    for (expression, times, expected) in [
+        ("total like '%1'", 5, "32 calls of `like`"),
+        ("total glob '*1'", 5, "32 calls of `like`"),
+        ("hex(total)", 9, "512 function calls"),
+        ("total || total", 13, "instructions"),
+    ] {
+        let allowed = node.query(&doubled(expression, times - 1)).await;
+        assert!(allowed.is_ok(), "{expression}: {allowed:?}");
+        let refused = node.query(&doubled(expression, times)).await;
+        assert!(
+            matches!(&refused, Err(ViewError::Query(reason)) if reason.contains(expected)),
+            "{refused:?}"
+        );
+    }
+    assert!(node.query("explain query plan select * from sums").await.is_ok());
+}

@@ -1,0 +1,50 @@
+//! Limits the instructions and function calls of a statement, because SQLite checks the time limit only between rows.
+//!
+//! Both are counted in the compiled statement. SQLite copies the expressions of subqueries and generated columns, so a
+//! short text can have many calls.
+
+use rusqlite::{Connection, Error, Statement, ffi};
+
+/// The most instructions. Operators such as `||` are instructions, and take long with large values.
+const INSTRUCTIONS_MAX: usize = 25_000;
+/// The most calls of all functions.
+const CALLS_MAX: usize = 500;
+/// The most calls of `like` and `glob`, which take quadratic time. They have no wrapper like the other
+/// [quadratic functions](crate::quadratic_functions), because SQLite uses indexes only for its own `like` and `glob`.
+const PATTERN_CALLS_MAX: usize = 20;
+
+/// Fails if a statement is too large. `sql` is the statement's text.
+pub fn check(
+    connection: &Connection,
+    statement: &Statement<'_>,
+    sql: &str,
+) -> rusqlite::Result<()> {
+    // An `explain` calls no function, and can't be explained.
+    if statement.is_explain() != 0 {
+        return Ok(());
+    }
+    let mut program = connection.prepare(&format!("explain {sql}"))?;
+    let mut instructions = program.raw_query();
+    let (mut count, mut calls, mut pattern_calls) = (0, 0, 0);
+    while let Some(instruction) = instructions.next()? {
+        count += 1;
+        if matches!(instruction.get_ref("opcode")?.as_str()?, "Function" | "PureFunc" | "AggStep") {
+            let function = instruction.get_ref("p4")?.as_str()?;
+            calls += 1;
+            pattern_calls +=
+                usize::from(function.starts_with("like(") || function.starts_with("glob("));
+        }
+    }
+    check_count("calls of `like` and `glob`", pattern_calls, PATTERN_CALLS_MAX)?;
+    check_count("function calls", calls, CALLS_MAX)?;
+    check_count("instructions", count, INSTRUCTIONS_MAX)
+}
+
+fn check_count(what: &str, count: usize, count_max: usize) -> rusqlite::Result<()> {
+    if count <= count_max {
+        return Ok(());
+    }
+    let reason =
+        format!("the compiled statement has {count} {what}, and may have {count_max}; simplify it");
+    Err(Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_TOOBIG), Some(reason)))
+}
