@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the benchmarks of BENCHMARKS.md.
 #
-#     bash tests/bench.sh                       all, about seven minutes after the build
+#     bash tests/bench.sh                       all
 #     bash tests/bench.sh --quick               all with fewer measurements, about three minutes
 #     bash tests/bench.sh guest log hot-entity  some
 #

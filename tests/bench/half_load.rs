@@ -22,7 +22,7 @@ pub fn duration(extent: Extent) -> Duration {
     Duration::from_secs(2 * extent.slice_s * extent.slices as u64)
 }
 
-/// A load that has ended.
+/// The result of a run at half load.
 pub struct HalfLoad {
     highest_rate: f64,
     /// The output of `stead bench`.
@@ -44,7 +44,7 @@ impl HalfLoad {
     pub fn figure(&self, what: &str, mut lags: Vec<Duration>) -> Figure {
         let measured = format!("{} ({} events)", quantiles(&mut lags), lags.len());
         let reference = format!(
-            "beside {:.0} of at most {:.0} commands a second, with p99 {:.0} ms",
+            "beside {:.0} commands a second (highest rate {:.0}), whose p99 is {:.0} ms",
             number(&self.result, "/bench/per-second"),
             self.highest_rate,
             number(&self.result, "/bench/latency/p99-us") / 1e3,

@@ -18,15 +18,15 @@ use crate::{
 };
 
 /// The pause before the lag is measured. A virtual machine can stall in the seconds after the reference node is killed.
-const RECOVERY_TIME: Duration = Duration::from_secs(10);
+const PAUSE_BEFORE_LOAD: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The rate of events to one subscriber, the lag at half load, and what subscriptions cost commands.
 pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     let node = Node::start(&directory.join("sent"), &[]).await;
     deploy_recorder(&node).await;
-    let (highest_rate, rate) = rate(&node, directory, extent).await;
-    let mut figures = vec![rate, lag(&node, extent, highest_rate).await];
+    let (highest_rate, throughput) = rate(&node, directory, extent).await;
+    let mut figures = vec![throughput, lag(&node, extent, highest_rate).await];
     drop(node);
     let deploy =
         async |node: &Node, nth: usize| subscribe(node, &format!("copy-{nth}"), "other").await;
@@ -85,7 +85,7 @@ async fn wait_until_sent(node: &Node) {
 
 /// The time from each event until the subscriber has recorded its own, at half of the highest rate.
 async fn lag(node: &Node, extent: Extent, highest_rate: f64) -> Figure {
-    tokio::time::sleep(RECOVERY_TIME).await;
+    tokio::time::sleep(PAUSE_BEFORE_LOAD).await;
     let load = HalfLoad::run(node, extent, highest_rate).await;
     wait_until_sent(node).await;
     let time = |event: &Value| event["recorded-at"].as_u64().expect("a time");

@@ -123,7 +123,7 @@ impl EngineStore for PartitionStore {
         // A turn of the partition waits for this.
         let limits = FeedLimits { events: count_max, bytes: bytes_max, entries: FEED_ENTRIES_MAX };
         let page = self.0.feed(after, &filter, limits).map_err(fault)?;
-        // The position comes from the same store.
+        // The position is in this replica's committed log, so it can't be lost.
         let page = page.ok_or_else(|| fault(format!("the feed has no position {after}")))?;
         let events = page.events.into_iter().map(|event| {
             let StoredEvent { sequence, at, name, body, cause, .. } = event.event;

@@ -12,19 +12,19 @@ use stead_model::{
 
 use crate::{BatchNumber, FeedEvent, FeedPage};
 
-/// The most memory of a partition's committed events. The oldest events are evicted.
+/// The most bytes of committed events that the cache holds. The oldest events are evicted.
 const BYTES_MAX: usize = 1 << 20;
 
 /// The subscribed events of consecutive log entries.
 #[derive(Default)]
 pub struct FeedCache {
-    /// The cache has all subscribed events of the entries after this index, up to `last`.
-    starts_after: LogIndex,
+    /// The cache has all subscribed events of the entries after this index, up to `committed_through`.
+    evicted_through: LogIndex,
     /// The last entry that is known to be committed.
-    last: LogIndex,
+    committed_through: LogIndex,
     events: VecDeque<(FeedPosition, FeedEvent)>,
     bytes: usize,
-    /// Oldest first.
+    /// The batches in flight, oldest first. The engine limits their number and size.
     uncommitted: VecDeque<UncommittedEvents>,
 }
 
@@ -46,7 +46,7 @@ impl FeedCache {
         let (mut events, mut number) = (Vec::new(), 0);
         for item in items {
             let Item::Outcome(outcome) = item else { continue };
-            // The store never shows these events either.
+            // The store's feed omits the events of an outcome that purges its entity.
             let is_purged = outcome.lifecycle == Lifecycle::DeletedPurgingEvents;
             for (event, sequence) in outcome.events.iter().zip(outcome.first_sequence.get()..) {
                 number += 1;
@@ -62,21 +62,21 @@ impl FeedCache {
 
     /// Makes the events of a batch readable.
     pub fn commit(&mut self, batch: BatchNumber, entry: EntryId) {
-        // Earlier batches have failed.
+        // Batches are committed in order, so no commit of an earlier batch will be reported.
         self.uncommitted.retain(|uncommitted| uncommitted.batch >= batch);
         let Some(committed) = self.uncommitted.pop_front_if(|oldest| oldest.batch == batch) else {
             // The cache was cleared since the batch was appended.
             return self.evict_through(entry.index);
         };
-        if entry.index <= self.last {
+        if entry.index <= self.committed_through {
             // The store has applied the entry already.
             return;
         }
-        if entry.index != self.last.next() {
+        if entry.index != self.committed_through.next() {
             // The entries in between are unknown, and may have events.
             self.evict_through(LogIndex(entry.index.get() - 1));
         }
-        self.last = entry.index;
+        self.committed_through = entry.index;
         for (number, event) in committed.events {
             self.bytes += memory_bytes(&event);
             self.events.push_back((FeedPosition { entry, number }, event));
@@ -88,10 +88,10 @@ impl FeedCache {
         }
     }
 
-    /// Evicts the events of all entries up to a committed entry.
+    /// Records that an entry is committed, and evicts its events and all earlier events.
     pub fn evict_through(&mut self, index: LogIndex) {
-        self.starts_after = self.starts_after.max(index);
-        self.last = self.last.max(index);
+        self.evicted_through = self.evicted_through.max(index);
+        self.committed_through = self.committed_through.max(index);
         while let Some((_, event)) =
             self.events.pop_front_if(|(position, _)| position.entry.index <= index)
         {
@@ -99,24 +99,24 @@ impl FeedCache {
         }
     }
 
-    /// Evicts all events, including the uncommitted events. Necessary when further events become subscribed.
+    /// Evicts all events, including the uncommitted events.
     pub fn clear(&mut self) {
         self.uncommitted.clear();
-        self.evict_through(self.last);
+        self.evict_through(self.committed_through);
     }
 
     /// The last entry whose events can only be read from the store.
-    pub fn starts_after(&self) -> LogIndex {
-        self.starts_after
+    pub fn evicted_through(&self) -> LogIndex {
+        self.evicted_through
     }
 
-    /// The entry of the newest event, or [`Self::starts_after`] if the cache is empty.
-    pub fn end(&self) -> LogIndex {
-        self.events.back().map_or(self.starts_after, |(position, _)| position.entry.index)
+    /// The entry of the newest event, or [`Self::evicted_through`] if the cache is empty.
+    pub fn newest_event_index(&self) -> LogIndex {
+        self.events.back().map_or(self.evicted_through, |(position, _)| position.entry.index)
     }
 
     /// Reads like [`StoreReader::feed`](crate::StoreReader::feed). The caller must have read all events up to
-    /// [`Self::starts_after`].
+    /// [`Self::evicted_through`].
     pub fn read(
         &self,
         after: FeedPosition,

@@ -115,7 +115,6 @@ struct InFlightBatch {
     number: BatchNumber,
     /// The effects of its outcomes, without the log entry, which isn't known yet.
     effects: Vec<PendingEffect>,
-
     /// Whether an operator has resolved dead letters. Only the store has what they send.
     has_resolved_letters: bool,
     /// The effects of earlier outcomes whose completion it records.
@@ -540,7 +539,11 @@ impl<G: Guests, C> LeaderTerm<G, C> {
         if batch.has_resolved_letters {
             self.outbox.read_later(index);
         }
-        self.subscriptions.recorded(batch.number, EntryId { term: self.term, index }, &self.outbox);
+        self.subscriptions.batch_committed(
+            batch.number,
+            EntryId { term: self.term, index },
+            &self.outbox,
+        );
     }
 
     fn add_effects(&mut self, index: LogIndex, effects: Vec<PendingEffect>) {

@@ -5,7 +5,7 @@
 //! cause and the subscription's new position in the feed. So each event causes one message, also if the leader fails.
 //! From then on, the outbox sends the messages like those of entities.
 //!
-//! A subscription reads the store while it is behind, and then the [`FeedCache`].
+//! A subscription reads older events from the store, and the newest events from the [`FeedCache`].
 //!
 //! **Back-pressure.** A subscription reads only while few of its messages are pending. So a slow subscriber doesn't fill
 //! the outbox, which would block the callers of the partition.
@@ -82,6 +82,7 @@ impl Subscriptions {
     pub fn deploy(&mut self, manifest: &Manifest, controls: &SubscriptionControls) {
         self.undeploy(&manifest.entity_type);
         for subscription in manifest.deployed_subscriptions(controls) {
+            // The cache may lack the events of a new, changed or resumed subscription.
             self.cache.clear();
             let id = subscription.id.clone();
             let known = self.readers.iter_mut().find(|reader| reader.id == id);
@@ -136,8 +137,8 @@ impl Subscriptions {
     pub fn awaits_store(&self) -> bool {
         let mut active =
             self.readers.iter().filter(|reader| reader.active_subscription().is_some());
-        self.cache.starts_after() > self.applied
-            && active.any(|reader| !reader.has_reached(&self.cache))
+        self.cache.evicted_through() > self.applied
+            && active.any(|reader| !reader.can_read_cache(&self.cache))
     }
 
     /// Reads events, as far as their messages fit into the outbox and a log entry. `applied` is the last
@@ -173,8 +174,8 @@ impl Subscriptions {
             let position = reader.next_position(store)?;
             let Some(subscription) = reader.active_subscription() else { continue };
             let source = &subscription.source;
-            let is_cached = reader.has_reached(&self.cache);
-            let page: &FeedPage = match pages.entry((position, source.clone(), is_cached)) {
+            let reads_cache = reader.can_read_cache(&self.cache);
+            let page: &FeedPage = match pages.entry((position, source.clone(), reads_cache)) {
                 Entry::Occupied(page) => page.into_mut(),
                 Entry::Vacant(page) => {
                     let limits = outbox.quotas.subscription_limits();
@@ -182,7 +183,7 @@ impl Subscriptions {
                         limits.effects_max.min(READ_EVENTS_MAX),
                         limits.bytes_max.min(READ_BYTES_MAX),
                     );
-                    page.insert(match is_cached {
+                    page.insert(match reads_cache {
                         true => self.cache.read(position, source, count_max, bytes_max),
                         false => store.feed(position, source, count_max, bytes_max)?,
                     })
@@ -198,7 +199,9 @@ impl Subscriptions {
                 is_failover && self.planted_bug == Some(PlantedBug::EventSkippedAfterFailover);
             reader.messages = caused.skip(usize::from(skips)).collect();
             reader.position = Some(page.position);
-            let end = if is_cached { self.cache.end() } else { applied };
+            // When the store has applied later entries, the reader returns to the store. That advances the reader's
+            // position past the events that are not cached.
+            let end = if reads_cache { self.cache.newest_event_index() } else { applied };
             reader.caught_up_at = page.is_last.then_some(end);
             reader.is_ready = reader.can_read(applied, &self.cache);
             bytes += reader.unrecorded_bytes();
@@ -243,8 +246,8 @@ impl Subscriptions {
         items
     }
 
-    /// A batch is committed, and its messages are in the outbox.
-    pub fn recorded(&mut self, batch: BatchNumber, entry: EntryId, outbox: &Outbox) {
+    /// Makes the events of a committed batch readable. The batch's messages must be in the outbox already.
+    pub fn batch_committed(&mut self, batch: BatchNumber, entry: EntryId, outbox: &Outbox) {
         self.cache.commit(batch, entry);
         for reader in &mut self.readers {
             reader.in_flight = reader.in_flight.filter(|in_flight| *in_flight > batch);
@@ -284,13 +287,14 @@ impl FeedReader {
     }
 
     /// Whether the reader has read all events before those of the cache.
-    fn has_reached(&self, cache: &FeedCache) -> bool {
-        self.caught_up_at.is_some_and(|through| through >= cache.starts_after())
-            || self.position.is_some_and(|position| position.entry.index > cache.starts_after())
+    fn can_read_cache(&self, cache: &FeedCache) -> bool {
+        // A position may be in the middle of an entry, so only earlier entries are read completely.
+        self.caught_up_at.is_some_and(|through| through >= cache.evicted_through())
+            || self.position.is_some_and(|position| position.entry.index > cache.evicted_through())
     }
 
     fn can_read(&self, applied: LogIndex, cache: &FeedCache) -> bool {
-        let end = if self.has_reached(cache) { cache.end() } else { applied };
+        let end = if self.can_read_cache(cache) { cache.newest_event_index() } else { applied };
         let is_caught_up = self.caught_up_at.is_some_and(|through| through >= end);
         !is_caught_up && self.messages.is_empty() && self.in_flight.is_none()
     }

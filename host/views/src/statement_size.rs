@@ -9,8 +9,8 @@ use rusqlite::{Connection, Error, Statement, ffi};
 const INSTRUCTIONS_MAX: usize = 25_000;
 /// The most calls of all functions.
 const CALLS_MAX: usize = 500;
-/// The most calls of `like` and `glob`, which take quadratic time. They have no wrapper like the other
-/// [quadratic functions](crate::quadratic_functions), because SQLite uses indexes only for its own `like` and `glob`.
+/// The most calls of `like` and `glob`, which take quadratic time. The other
+/// [quadratic functions](crate::quadratic_functions) are replaced by wrappers. A wrapper of `like` or `glob` could use no index.
 const PATTERN_CALLS_MAX: usize = 20;
 
 /// Fails if a statement is too large. `sql` is the statement's text.
@@ -19,7 +19,7 @@ pub fn check(
     statement: &Statement<'_>,
     sql: &str,
 ) -> rusqlite::Result<()> {
-    // An `explain` calls no function, and can't be explained.
+    // A statement that begins with `explain` is only compiled. A second `explain` would be a syntax error.
     if statement.is_explain() != 0 {
         return Ok(());
     }

@@ -129,14 +129,14 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
     /// The operating system's; `StorageFull` if there is too little space.
     fn allocate(&self, len: u64) -> io::Result<()>;
 
-    /// Frees the space of a removed file in small steps, until a deadline. The rest is freed when the file is closed.
+    /// Truncates a removed file in small steps, until a deadline. The rest is freed when the file is closed.
     /// The removal must be durable, and the file must have no reader.
     ///
-    /// A file system that discards freed blocks stalls all other writes while it frees a large file at once.
+    /// A file system that discards freed blocks (TRIM) stalls all other writes while it frees a large file at once.
     ///
     /// # Errors
     /// The operating system's.
-    fn free_gradually(&self, _deadline: Instant) -> io::Result<()> {
+    fn truncate_gradually(&self, _deadline: Instant) -> io::Result<()> {
         Ok(())
     }
 

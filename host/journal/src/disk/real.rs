@@ -17,7 +17,7 @@ use rustix::{
 use super::{Disk, DiskFile, DiskLock, direct_writer::DirectWriter};
 
 /// How much of a removed file is freed at once.
-const FREE_STEP_BYTES: u64 = 1 << 20;
+const TRUNCATION_STEP_BYTES: u64 = 1 << 20;
 
 /// The files below a directory.
 #[derive(Debug)]
@@ -162,15 +162,15 @@ impl DiskFile for RealFile {
         }
     }
 
-    fn free_gradually(&self, deadline: Instant) -> io::Result<()> {
+    fn truncate_gradually(&self, deadline: Instant) -> io::Result<()> {
         let metadata = self.file.metadata()?;
         // The file has another name, for example in a copy of the data directory that was made with hard links.
         if metadata.nlink() > 0 {
             return Ok(());
         }
         let mut len = metadata.len();
-        while len > FREE_STEP_BYTES && Instant::now() < deadline {
-            len -= FREE_STEP_BYTES;
+        while len > TRUNCATION_STEP_BYTES && Instant::now() < deadline {
+            len -= TRUNCATION_STEP_BYTES;
             self.file.set_len(len)?;
             // A journaling file system would otherwise discard the blocks of all steps together.
             self.file.sync_data()?;
@@ -194,10 +194,10 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let disk = RealDisk::open(directory.path()).expect("opened");
         let file = disk.create("segment").expect("created");
-        file.allocate(4 * FREE_STEP_BYTES).expect("allocated");
+        file.allocate(4 * TRUNCATION_STEP_BYTES).expect("allocated");
         let steps_left_after = |seconds| {
-            file.free_gradually(Instant::now() + Duration::from_secs(seconds)).expect("freed");
-            file.len().expect("a length") / FREE_STEP_BYTES
+            file.truncate_gradually(Instant::now() + Duration::from_secs(seconds)).expect("freed");
+            file.len().expect("a length") / TRUNCATION_STEP_BYTES
         };
         std::fs::hard_link(disk.path("segment"), disk.path("copy")).expect("linked");
         disk.remove("segment").expect("removed");

@@ -28,8 +28,8 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of full segments that the log should have at most. Stores that prevent this are
 /// checkpointed at once. This limits how much log is read after a crash.
 const SEGMENTS_TARGET: usize = 4;
-/// How long freeing the space of deleted segments may delay the next checkpoint.
-const FREE_TIME_MAX: Duration = Duration::from_secs(1);
+/// How long the truncation of deleted segments may delay the next checkpoint.
+const TRUNCATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs checkpoints until it is dropped.
 pub(super) struct Checkpointer {
@@ -142,7 +142,7 @@ impl CheckpointWorker {
     }
 
     fn clean_up_log(&self) -> Result<(), JournalError> {
-        self.log.delete_segments(&self.durable, FREE_TIME_MAX)?;
+        self.log.delete_segments(&self.durable, TRUNCATION_TIMEOUT)?;
         match self.log.compact(&self.durable, SEGMENTS_TARGET, &|| self.is_stopped()) {
             Err(JournalError::Closed) => Ok(()),
             compacted => compacted,

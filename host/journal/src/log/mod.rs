@@ -91,7 +91,7 @@ pub(crate) struct Log {
     acknowledges_before_sync: bool,
     /// Segments that a compacted one has replaced, and whose files aren't deleted yet.
     replaced_segments: Mutex<Vec<FullSegment>>,
-    /// Locked for reading while entries are read from a segment. No deleted segment is truncated meanwhile.
+    /// Locked for reading while entries are read from a segment. Deletion tests the lock to detect readers.
     segment_reads: RwLock<()>,
     writer: Worker<LogWriter>,
 }
@@ -406,13 +406,14 @@ impl Log {
 
     /// Deletes segments that no partition needs: the oldest, and those behind compacted ones.
     /// `durable` has the last durable entry of each store.
-    /// Their space is freed gradually for up to `free_time_max`, and the rest at once.
+    /// The deleted files are truncated in steps until `truncation_timeout`, unless a segment is being read.
+    /// Segments that a compaction has replaced are freed at once.
     pub(crate) fn delete_segments(
         &self,
         durable: &BTreeMap<PartitionId, LogIndex>,
-        free_time_max: Duration,
+        truncation_timeout: Duration,
     ) -> Result<(), JournalError> {
-        let deadline = Instant::now() + free_time_max;
+        let deadline = Instant::now() + truncation_timeout;
         // First, because they are only superfluous while the compacted segment exists.
         self.delete_replaced_segments()?;
         while let Some(segment) = self.unneeded_segment(durable) {
@@ -425,9 +426,10 @@ impl Log {
             self.remove_file(&segment)?;
             lock(&self.shared.full_segments)
                 .retain(|other| other.first_record != segment.first_record);
-            // Later readers can't open the segment.
+            // The lock need not be held: the file is removed, so no new reader can open it.
             let has_no_reader = self.segment_reads.try_write().is_ok();
-            if has_no_reader && let Err(error) = file.and_then(|file| file.free_gradually(deadline))
+            if has_no_reader
+                && let Err(error) = file.and_then(|file| file.truncate_gradually(deadline))
             {
                 tracing::debug!(%error, "the space of a deleted log segment is freed at once");
             }

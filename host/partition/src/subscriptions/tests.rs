@@ -57,7 +57,7 @@ fn recorded(subscriptions: &mut Subscriptions) -> Vec<(FeedPosition, Vec<String>
         other => panic!("{other:?}"),
     });
     let found = items.collect();
-    subscriptions.recorded(BatchNumber(0), EntryId::default(), &empty_outbox());
+    subscriptions.batch_committed(BatchNumber(0), EntryId::default(), &empty_outbox());
     found
 }
 
@@ -113,7 +113,7 @@ fn subscription_stops_reading_at_its_limit_of_pending_messages() {
         subscriptions.read(&store, LogIndex(2_000), &outbox).expect("readable");
         assert!(!subscriptions.must_record(), "one batch after the other");
         add_effects(&mut outbox, batch, &items);
-        subscriptions.recorded(BatchNumber(batch), EntryId::default(), &outbox);
+        subscriptions.batch_committed(BatchNumber(batch), EntryId::default(), &outbox);
         assert_eq!(subscriptions.needs_turn(), outbox.len() < 256);
     }
     assert_eq!(outbox.len(), 256);
@@ -165,7 +165,7 @@ fn many_stalled_subscriptions_leave_space_for_others() {
     for batch in 1..=30 {
         subscriptions.read(&store, LogIndex(500), &outbox).expect("readable");
         add_effects(&mut outbox, batch, &subscriptions.take_unrecorded(BatchNumber(batch)));
-        subscriptions.recorded(BatchNumber(batch), EntryId::default(), &outbox);
+        subscriptions.batch_committed(BatchNumber(batch), EntryId::default(), &outbox);
     }
     assert_eq!(outbox.len(), 8_100);
     assert!(outbox.has_space_for(&"customer/other".into()));
@@ -215,7 +215,7 @@ fn log_entry_has_a_limited_size_and_every_subscription_gets_a_turn() {
             let Item::SubscribedEvents { subscription, .. } = item else { panic!("{item:?}") };
             assert!(sent.insert(subscription));
         }
-        subscriptions.recorded(BatchNumber(batch), EntryId::default(), &outbox);
+        subscriptions.batch_committed(BatchNumber(batch), EntryId::default(), &outbox);
     }
     assert_eq!(sent.len(), 10);
 }
@@ -257,7 +257,11 @@ impl Leader {
     }
 
     fn commit(&mut self, index: u64) {
-        self.subscriptions.recorded(BatchNumber(index), position(index).entry, &empty_outbox());
+        self.subscriptions.batch_committed(
+            BatchNumber(index),
+            position(index).entry,
+            &empty_outbox(),
+        );
     }
 
     fn commit_order(&mut self, index: u64) {
