@@ -10,7 +10,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use http::Method;
 use serde_json::json;
 use stead_tests::{node::Node, recorder};
 use tokio::{
@@ -75,9 +74,7 @@ async fn measure_subject(data: &Path, extent: Extent, subject: Subject) -> Vec<F
     recorder::deploy(&node, json!({"public-events": ["recorded"]})).await;
     // Clients that don't read ask for these events, too. They are more than a connection can buffer.
     recorder::fill(&node, "recorder/a", 50_000, false).await;
-    let deployed = node.client.send(Method::PUT, node.admin, "/views/serials", &[], SERIALS).await;
-    let deployed = deployed.expect("a response");
-    assert_eq!(deployed.status, 200, "{}", deployed.text());
+    node.deploy_view("serials", SERIALS).await;
     change(&node, 0).await;
     node.wait_until("the view answers", async || {
         let rows = node.get("/views/serials/all?padding=1").await;

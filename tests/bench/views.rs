@@ -6,7 +6,6 @@ use std::{
 };
 
 use futures::future::join_all;
-use http::Method;
 use serde_json::{Value, json};
 use stead_tests::{environment, node::Node, recorder};
 
@@ -39,7 +38,7 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     }
     let before = node.resident_bytes();
     let start = Instant::now();
-    deploy(&node, "counts", COUNTS).await;
+    node.deploy_view("counts", COUNTS).await;
     wait_until_read(&node, 1, events).await;
     let seconds = start.elapsed().as_secs_f64();
     let built = Figure::new(
@@ -56,7 +55,7 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     drop(node);
     let mut figures = vec![built, replaced, lag];
     let deploy_nth =
-        async |node: &Node, nth: usize| deploy(node, &format!("counts-{nth}"), COUNTS).await;
+        async |node: &Node, nth: usize| node.deploy_view(&format!("counts-{nth}"), COUNTS).await;
     let is_idle = async |node: &Node, count: usize| {
         wait_until_read(node, count, node.status().await.events).await;
     };
@@ -68,7 +67,7 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
 /// Queries of a view while a changed one is built that replaces it.
 async fn replace(node: &Node, events: u64) -> Figure {
     let changed = COUNTS.replace("select count from", "select count, 2 as version from");
-    deploy(node, "counts", &changed).await;
+    node.deploy_view("counts", &changed).await;
     let start = Instant::now();
     let mut latencies: Vec<Duration> = Vec::new();
     loop {
@@ -126,13 +125,6 @@ async fn sample_lag(node: &Node, id: &str) -> Duration {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     acknowledged.elapsed()
-}
-
-async fn deploy(node: &Node, view: &str, sql: &str) {
-    let path = format!("/views/{view}");
-    let response = node.client.send(Method::PUT, node.admin, &path, &[], sql.to_owned()).await;
-    let response = response.expect("a response");
-    assert_eq!(response.status, 200, "{}", response.text());
 }
 
 /// Waits until a number of views have read a number of events.

@@ -5,10 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::json;
+use serde_json::{Value, json};
 use stead_guest_builder::guest;
 
-use crate::{exactly_once::EntityEvents, node::Node};
+use crate::{exactly_once::EntityEvents, node::Node, node_api::FEED_START};
 
 /// How long the last messages may take.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,11 +29,15 @@ pub async fn check(node: &Node, partitions: u16, recorders: &EntityEvents) -> Ve
         *expected.entry(format!("copy/{serial}")).or_default() += 1;
     }
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
-    let mut positions = vec!["0-0-0".to_owned(); usize::from(partitions)];
+    let mut positions = vec![FEED_START.to_owned(); usize::from(partitions)];
     let mut copies = BTreeMap::<String, u64>::new();
     loop {
-        for (partition, position) in positions.iter_mut().enumerate() {
-            count_events(node, partition, position, &mut copies).await;
+        for (partition, position) in (0..).zip(&mut positions) {
+            let add = |event: &Value| {
+                let copy = event["entity"].as_str().expect("an address");
+                *copies.entry(copy.to_owned()).or_default() += 1;
+            };
+            node.read_feed(partition, "copy", position, add).await;
         }
         let differences = expected.iter().filter_map(|(copy, count)| {
             let found = copies.get(copy).copied().unwrap_or_default();
@@ -44,26 +48,5 @@ pub async fn check(node: &Node, partitions: u16, recorders: &EntityEvents) -> Ve
             return differences;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Counts the new events of each copy in a partition.
-async fn count_events(
-    node: &Node,
-    partition: usize,
-    position: &mut String,
-    copies: &mut BTreeMap<String, u64>,
-) {
-    loop {
-        let path = format!("/partitions/{partition}/events?types=copy&limit=1000&after={position}");
-        let page = node.admin_get_json(&path).await;
-        for event in page["events"].as_array().expect("a list") {
-            let copy = event["entity"].as_str().expect("an address").to_owned();
-            *copies.entry(copy).or_default() += 1;
-        }
-        *position = page["position"].as_str().expect("a position").to_owned();
-        if page["is-last"] == true {
-            return;
-        }
     }
 }

@@ -17,6 +17,7 @@ pub mod network;
 pub mod node;
 pub mod node_api;
 pub mod observations;
+pub mod process;
 pub mod recorder;
 pub mod sample;
 pub mod secret;

@@ -15,6 +15,7 @@ use std::{
 use crate::{
     client::Client,
     network::{Network, command_in},
+    process::{self, Process},
 };
 
 /// The time within which a node must become ready, or exit after SIGTERM.
@@ -202,18 +203,22 @@ impl Node {
         self.child.id()
     }
 
-    /// The resident memory of the process.
+    /// The processes that compile components and run queries.
+    #[must_use]
+    pub fn children(&self) -> Vec<Process> {
+        Process::all().filter(|process| process.parent == self.pid()).collect()
+    }
+
+    /// The resident memory of the process and its children. The program's code counts once.
     ///
     /// # Panics
     /// If the process has ended.
     #[must_use]
     pub fn resident_bytes(&self) -> f64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()))
-            .expect("a running process");
-        let line =
-            status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("the resident size");
-        let kib: f64 = line.trim().trim_end_matches(" kB").parse().expect("a number");
-        kib * 1024.0
+        let children = self.children().into_iter();
+        let children = children.filter_map(|child| process::memory_bytes(child.pid, "RssAnon"));
+        process::memory_bytes(self.pid(), "VmRSS").expect("a running process")
+            + children.sum::<f64>()
     }
 
     /// Sends a signal to the process: `STOP`, `CONT`, `TERM`.
@@ -221,9 +226,7 @@ impl Node {
     /// # Panics
     /// If the signal can't be sent.
     pub fn signal(&self, signal: &str) {
-        let pid = self.pid().to_string();
-        let sent = Command::new("kill").arg(format!("-{signal}")).arg(pid).status();
-        assert!(sent.is_ok_and(|status| status.success()), "SIG{signal} could not be sent");
+        process::signal(self.pid(), signal);
     }
 
     /// Stops the node with SIGTERM and waits until it exits.

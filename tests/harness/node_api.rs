@@ -20,6 +20,8 @@ use crate::{
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a node may compile a component.
 const COMPILE_TIMEOUT: Duration = Duration::from_secs(660);
+/// The position before the first event of a feed.
+pub const FEED_START: &str = "0-0-0";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 const JSON: (&str, &str) = ("content-type", "application/json");
@@ -127,6 +129,17 @@ impl Node {
         self.deploy_bytes(std::fs::read(component).expect("a component"), manifest).await
     }
 
+    /// Deploys a view.
+    ///
+    /// # Panics
+    /// If the node refuses it.
+    pub async fn deploy_view(&self, name: &str, sql: &str) {
+        let path = format!("/views/{name}");
+        let response = self.client.send(Method::PUT, self.admin, &path, &[], sql.to_owned()).await;
+        let response = response.expect("a response");
+        assert_eq!(response.status, 200, "{}", response.text());
+    }
+
     /// The node's status.
     pub async fn status(&self) -> NodeStatus {
         serde_json::from_value(self.admin_get_json("/status").await).expect("a node status")
@@ -169,6 +182,29 @@ impl Node {
                 return events;
             }
             events.extend(page.iter().cloned());
+        }
+    }
+
+    /// Reads the events of a type in a partition's feed, from a position to the end. Advances the position.
+    ///
+    /// # Panics
+    /// If the node refuses a request.
+    pub async fn read_feed(
+        &self,
+        partition: u16,
+        entity_type: &str,
+        position: &mut String,
+        mut add: impl FnMut(&Value),
+    ) {
+        loop {
+            let query = format!("types={entity_type}&limit=1000&after={position}");
+            let page =
+                self.admin_get_json(&format!("/partitions/{partition}/events?{query}")).await;
+            page["events"].as_array().expect("a list").iter().for_each(&mut add);
+            *position = page["position"].as_str().expect("a position").to_owned();
+            if page["is-last"] == true {
+                return;
+            }
         }
     }
 

@@ -1,6 +1,5 @@
 //! Deploys the samples.
 
-use http::Method;
 use serde_json::Value;
 use stead_guest_builder::{Build, root, sample};
 
@@ -24,8 +23,5 @@ pub async fn deploy(node: &Node, name: &str, build: Build) {
 pub async fn deploy_view(node: &Node, sample: &str, view: &str) {
     let path = root().join("samples").join(sample).join(format!("{view}.sql"));
     let sql = std::fs::read_to_string(path).expect("the view's file");
-    let path = format!("/views/{view}");
-    let response = node.client.send(Method::PUT, node.admin, &path, &[], sql).await;
-    let response = response.expect("a response");
-    assert_eq!(response.status, 200, "{}", response.text());
+    node.deploy_view(view, &sql).await;
 }

@@ -16,7 +16,7 @@ use stead_model::{FormatLevel, NodeId, SequenceNumber};
 use stead_node::{Node, NodeOptions, NodeThreads, OpenError, SandboxGuests, TypeCatalog};
 use stead_placement::Settings;
 use stead_transport::{ChannelLimits, MutualTls, PerChannel, Transport, TransportConfig};
-use stead_views::Views;
+use stead_views::{QueryCommand, Views};
 use tokio::{
     runtime::{Handle, Runtime},
     task::JoinHandle,
@@ -93,6 +93,7 @@ impl Cluster {
     pub fn open(
         options: NodeOptions,
         egress: EgressOptions,
+        query_command: QueryCommand,
         cluster: Option<ClusterOptions>,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
@@ -105,14 +106,17 @@ impl Cluster {
                 options.directory.display(),
                 file.cluster
             ))),
-            (None, None) => Self::open_single(options, egress, runtime),
-            (Some(cluster), file) => Self::open_member(options, egress, cluster, file, runtime),
+            (None, None) => Self::open_single(options, egress, query_command, runtime),
+            (Some(cluster), file) => {
+                Self::open_member(options, egress, query_command, cluster, file, runtime)
+            }
         }
     }
 
     fn open_single(
         options: NodeOptions,
         egress: EgressOptions,
+        query_command: QueryCommand,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
         let directory = options.directory.clone();
@@ -140,7 +144,7 @@ impl Cluster {
                 problems: Arc::new(move || problems.problems()),
             },
         );
-        let cluster = Self::new(node, core, None, &directory);
+        let cluster = Self::new(node, core, None, &directory, query_command);
         for task in cluster.tasks() {
             cluster.spawn(runtime, task);
         }
@@ -157,6 +161,7 @@ impl Cluster {
     fn open_member(
         options: NodeOptions,
         egress: EgressOptions,
+        query_command: QueryCommand,
         cluster: ClusterOptions,
         file: Option<ClusterFile>,
         runtime: &Handle,
@@ -214,7 +219,7 @@ impl Cluster {
             initial_replication.mark_pending().map_err(system("writing to the data directory"))?;
         }
         let member = Member { state, faults, initial_replication, gossip, transport, liveness };
-        let opened = Self::new(node, core, Some(member), &directory);
+        let opened = Self::new(node, core, Some(member), &directory, query_command);
         let joining = Joining {
             cluster: opened.clone(),
             options: cluster,
@@ -234,11 +239,12 @@ impl Cluster {
         core: Core<SandboxGuests>,
         member: Option<Member>,
         directory: &Path,
+        query_command: QueryCommand,
     ) -> Self {
         let (directory, count) = (directory.join(VIEWS_DIRECTORY), node.partition_count());
         Self(Arc::new_cyclic(|inner| {
             let feeds = ViewFeeds { node: inner.clone(), count };
-            let views = Arc::new(Views::new(directory, Arc::new(feeds)));
+            let views = Arc::new(Views::new(directory, Arc::new(feeds), query_command));
             Inner { node, core, member, views, tasks: Mutex::default() }
         }))
     }

@@ -42,10 +42,9 @@ use crate::{cli::Cli, output::Screen};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    // Not a command of `Cli`: only a node starts its own binary this way, to compile a
-    // component in a separate process.
-    if std::env::args_os().nth(1).is_some_and(|argument| argument == node::COMPILE_WORKER) {
-        return stead_node::compile_worker_main(std::io::stdin(), std::io::stdout());
+    // Not commands of `Cli`: only a node starts its own binary this way.
+    if let Some(exit_code) = node::worker_process::run() {
+        return exit_code;
     }
     let Cli { command } = Cli::parse();
     let json = command.json_output();

@@ -10,8 +10,8 @@ use crate::definition::SYSTEM_PREFIX;
 
 /// The largest text, blob or row.
 const VALUE_BYTES_MAX: i32 = 1 << 20;
-/// The most memory of SQLite, for all views of the process. From a quarter of it on, SQLite's caches stop growing.
-pub const MEMORY_BYTES_MAX: i64 = 512 << 20;
+/// The most memory of SQLite in a node, for applying events to all views.
+const MEMORY_BYTES_MAX: i64 = 512 << 20;
 /// The longest statement.
 const STATEMENT_BYTES_MAX: i32 = 64 << 10;
 /// The most columns of a table or result. The time limit isn't checked within a row.
@@ -46,8 +46,13 @@ pub fn limit(database: &Connection) -> rusqlite::Result<()> {
     ] {
         database.set_limit(limit, value)?;
     }
-    database.pragma_update(None, "hard_heap_limit", MEMORY_BYTES_MAX)?;
-    database.pragma_update(None, "soft_heap_limit", MEMORY_BYTES_MAX / 4)
+    limit_process_memory(database, MEMORY_BYTES_MAX)
+}
+
+/// Lowers the limit on SQLite's memory, for all connections of the process. From a quarter of the limit on, caches stop growing.
+pub fn limit_process_memory(database: &Connection, bytes_max: i64) -> rusqlite::Result<()> {
+    database.pragma_update(None, "hard_heap_limit", bytes_max)?;
+    database.pragma_update(None, "soft_heap_limit", bytes_max / 4)
 }
 
 /// Refuses all statements beyond the rights, when they are prepared.

@@ -172,7 +172,7 @@ impl ViewDefinition {
             TimeLimit::install(&mut database, Default::default()).map_err(storage_error)?;
         authorizer::restrict(&mut database, Access::Schema).map_err(storage_error)?;
         for statement in &self.schema {
-            if prepare(&database, statement)?.parameter_count() > 0 {
+            if prepare_change(&database, statement)?.parameter_count() > 0 {
                 let reason = "only statements after `-- on: TYPE/EVENT` have parameters";
                 return Err(definition_error(statement.line, reason));
             }
@@ -182,7 +182,7 @@ impl ViewDefinition {
         authorizer::restrict(&mut database, Access::Handler).map_err(storage_error)?;
         let handlers = self.handlers.values().flat_map(HashMap::values).flatten();
         for statement in handlers {
-            let prepared = prepare(&database, statement)?;
+            let prepared = prepare_change(&database, statement)?;
             if prepared.column_count() > 0 || prepared.readonly() || !statement.changes_rows() {
                 let reason =
                     "a statement for events has to insert, update or delete, without `returning`";
@@ -367,7 +367,15 @@ fn prepare<'a>(
     database: &'a Connection,
     statement: &SqlStatement,
 ) -> Result<Statement<'a>, ViewError> {
-    let prepared = database.prepare(&statement.sql).map_err(|error| statement.error(&error))?;
+    database.prepare(&statement.sql).map_err(|error| statement.error(&error))
+}
+
+/// Prepares a statement that creates tables or changes rows. Unlike a query, it will run in the node's own process.
+fn prepare_change<'a>(
+    database: &'a Connection,
+    statement: &SqlStatement,
+) -> Result<Statement<'a>, ViewError> {
+    let prepared = prepare(database, statement)?;
     statement_size::check(database, &prepared, &statement.sql)
         .map_err(|error| statement.error(&error))?;
     Ok(prepared)
@@ -419,10 +427,65 @@ mod tests {
         }
     }
 
+    /// SQLite checks the time limit only between rows. One row with thousands of calls of `like` took minutes.
     #[test]
-    fn statement_with_too_many_calls_is_refused() {
-        let condition = ["id like :pattern"; 21].join(" or ");
-        check_error(&format!("{TABLE}-- on: a/b\ndelete from t where {condition};"), 3, "21 calls");
+    fn hostile_handler_with_many_calls_is_refused() {
+        // Each subquery doubles the expression in the compiled statement.
+        let doubled = |expression: &str, times| {
+            let innermost = format!("select {expression} as a from t");
+            let select =
+                (0..times).fold(innermost, |inner, _| format!("select a + a as a from ({inner})"));
+            format!("{TABLE}-- on: a/b\ninsert into t (n) {select};")
+        };
+        for (expression, times, expected) in [
+            ("n like '%1'", 5, "32 calls of `like`"),
+            ("n glob '*1'", 5, "32 calls of `like`"),
+            ("hex(n)", 9, "512 function calls"),
+            ("n || n", 13, "instructions"),
+        ] {
+            check(&doubled(expression, times - 1)).expect("within the limit");
+            check_error(&doubled(expression, times), 3, expected);
+        }
+    }
+
+    /// A search can't be interrupted within a row, and only queries run in a process that can be killed.
+    #[test]
+    fn hostile_search_outside_a_query_is_refused() {
+        let tables = format!("{TABLE}create virtual table f using fts5(text);\n");
+        for search in ["f where f match 'a'", "f where text match 'a'", "f where f = 'a'", "f('a')"]
+        {
+            let select = format!("select rank from {search};\n");
+            check_error(&format!("{tables}create table u as {select}{HANDLER}"), 3, "only queries");
+            check_error(
+                &format!("{tables}-- on: a/b\ninsert into t (n) {select}"),
+                4,
+                "only queries",
+            );
+            check(&format!("{tables}{HANDLER}-- query: q\n{select}")).expect("a query can search");
+        }
+        check(&format!("{tables}-- on: a/b\ndelete from f where rowid = :n;")).expect("no search");
+    }
+
+    #[test]
+    fn hostile_arguments_of_quadratic_functions_are_refused() {
+        let long = |length| format!("printf('%.*c', {length}, 'a')");
+        for function in ["instr", "ltrim", "unhex", "json_patch"] {
+            let call = format!("{function}({}, {} || 'b')", long(1_000_000), long(50_000));
+            check_error(
+                &format!("create table u as select {call};\n{TABLE}{HANDLER}"),
+                1,
+                "too long",
+            );
+        }
+    }
+
+    #[test]
+    fn limited_functions_have_their_usual_results() {
+        let calls =
+            "instr('äb', 'b'), replace('ab', 'a', 1), trim(null, 'a'), json_patch('{}', '[]')";
+        let table = r#"create table u (a check (a is '[2,"1b",null,[]]'));"#;
+        check(&format!("{table}insert into u values (json_array({calls}));\n{TABLE}{HANDLER}"))
+            .expect("equal");
     }
 
     #[test]

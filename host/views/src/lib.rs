@@ -4,7 +4,7 @@
 //! feeds of all partitions. The rows and the positions in the feeds change in one transaction, so each event
 //! counts once, also after a crash.
 //!
-//! [`Views`] starts, replaces and queries the copies on a node.
+//! [`Views`] starts, replaces and queries the copies on a node. Queries run in child processes.
 #![forbid(unsafe_code)]
 
 mod authorizer;
@@ -16,6 +16,8 @@ mod live_query;
 mod planted_bug;
 mod quadratic_functions;
 mod query;
+mod query_pool;
+mod query_worker;
 mod read_your_writes;
 mod sql_text;
 mod statement_size;
@@ -25,4 +27,6 @@ mod views;
 pub use definition::check;
 pub use feed_consumer::FeedSource;
 pub use planted_bug::PlantedBug;
+pub use query_pool::QueryCommand;
+pub use query_worker::query_worker_main;
 pub use views::{DeployedView, DeployedViews, Views};

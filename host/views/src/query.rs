@@ -1,86 +1,52 @@
-//! Queries of a view's database, within limits.
+//! Queries of a view's database. They run in a [query process](crate::query_worker).
 
-use std::{
-    path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use rusqlite::{
-    Connection, ErrorCode, OpenFlags, Row, Statement, StatementStatus, types::ValueRef,
-};
+use rusqlite::{Connection, ErrorCode, OpenFlags, Row, Statement, types::ValueRef};
 use stead_api::{ViewError, ViewParameter};
 
 use crate::{
     authorizer::{self, Access},
     definition::{NamedQuery, column_names, parameter_names},
     sql_text::{self, Part},
-    statement_size,
-    time_limit::TimeLimit,
 };
 
-/// How long a query may take.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most memory of SQLite in a query process.
+const MEMORY_BYTES_MAX: i64 = 64 << 20;
 /// The largest result.
 const ROWS_MAX: usize = 10_000;
 const RESULT_BYTES_MAX: usize = 8 << 20;
-/// How many idle connections a view keeps.
-const IDLE_CONNECTIONS_MAX: usize = 4;
 
-/// Runs queries of one database, each on a connection of its own.
-pub struct QueryRunner {
-    path: PathBuf,
-    idle: Mutex<Vec<QueryConnection>>,
-}
+/// A connection that can only read.
+pub struct QueryConnection(Connection);
 
-struct QueryConnection {
-    connection: Connection,
-    time_limit: TimeLimit,
-}
-
-impl QueryRunner {
-    /// Creates a runner. The database must exist when the first query runs.
-    #[must_use]
-    pub fn new(path: &Path) -> Self {
-        Self { path: path.to_owned(), idle: Mutex::default() }
-    }
-
-    /// Runs a statement that only reads. Returns the rows as a JSON array of objects. Blocks.
+impl QueryConnection {
+    /// Opens a database, and limits the memory of SQLite in this process.
     ///
     /// # Errors
-    /// If the statement is refused or fails, or reaches a limit.
+    /// If the file can't be read.
+    pub fn open(path: &Path) -> Result<Self, ViewError> {
+        let open = || {
+            let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+            let mut connection = Connection::open_with_flags(path, flags)?;
+            authorizer::limit(&connection)?;
+            authorizer::limit_process_memory(&connection, MEMORY_BYTES_MAX)?;
+            authorizer::restrict(&mut connection, Access::Query)?;
+            Ok(Self(connection))
+        };
+        open().map_err(|error| query_error(&error))
+    }
+
+    /// Runs a statement without a time limit. Returns the rows as a JSON array of objects.
+    ///
+    /// # Errors
+    /// If the statement is refused or fails, or needs too much memory, or its result is too large.
     pub fn run(
         &self,
         sql: &str,
         parameters: &[(String, ViewParameter)],
     ) -> Result<Vec<u8>, ViewError> {
-        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        let connection = match idle {
-            Some(connection) => connection,
-            None => QueryConnection::open(&self.path).map_err(|error| query_error(&error))?,
-        };
-        let result = connection.run(sql, parameters);
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        // The cached statement of a failed query may hold much memory.
-        if idle.len() < IDLE_CONNECTIONS_MAX && result.is_ok() {
-            idle.push(connection);
-        }
-        result
-    }
-}
-
-impl QueryConnection {
-    fn open(path: &Path) -> rusqlite::Result<Self> {
-        let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let mut connection = Connection::open_with_flags(path, flags)?;
-        authorizer::limit(&connection)?;
-        authorizer::restrict(&mut connection, Access::Query)?;
-        let time_limit = TimeLimit::install(&mut connection, Default::default())?;
-        Ok(Self { connection, time_limit })
-    }
-
-    fn run(&self, sql: &str, parameters: &[(String, ViewParameter)]) -> Result<Vec<u8>, ViewError> {
         // rusqlite would parse all statements in a recursion.
         let parts = sql_text::split(sql, &[]);
         let parts =
@@ -88,20 +54,12 @@ impl QueryConnection {
         let [Part::Statement { sql, .. }] = parts.as_slice() else {
             return Err(ViewError::Query("a query is a single statement".into()));
         };
-        self.time_limit.run(QUERY_TIMEOUT, || {
-            let prepared = self.connection.prepare_cached(sql);
-            let mut statement = prepared.map_err(|error| query_error(&error))?;
-            if statement.column_count() == 0 {
-                return Err(ViewError::Query("the statement returns no rows; use `select`".into()));
-            }
-            // A cached statement was checked before its first run.
-            if statement.get_status(StatementStatus::Run) == 0 {
-                statement_size::check(&self.connection, &statement, sql)
-                    .map_err(|error| query_error(&error))?;
-            }
-            bind(&mut statement, parameters)?;
-            read_rows(&mut statement)
-        })
+        let mut statement = self.0.prepare_cached(sql).map_err(|error| query_error(&error))?;
+        if statement.column_count() == 0 {
+            return Err(ViewError::Query("the statement returns no rows; use `select`".into()));
+        }
+        bind(&mut statement, parameters)?;
+        read_rows(&mut statement)
     }
 }
 
@@ -191,12 +149,9 @@ fn json(value: &(impl serde::Serialize + ?Sized)) -> Vec<u8> {
 fn query_error(error: &rusqlite::Error) -> ViewError {
     let text = error.to_string();
     match error.sqlite_error_code() {
-        Some(ErrorCode::OperationInterrupted) => {
-            ViewError::TimeLimit(u64::try_from(QUERY_TIMEOUT.as_millis()).unwrap_or(u64::MAX))
-        }
-        Some(ErrorCode::OutOfMemory) => ViewError::Unavailable(format!(
-            "the queries of this node need more than {} MiB of memory",
-            authorizer::MEMORY_BYTES_MAX >> 20
+        Some(ErrorCode::OutOfMemory) => ViewError::Query(format!(
+            "the query needs more than {} MiB of memory; use fewer or smaller values",
+            MEMORY_BYTES_MAX >> 20
         )),
         Some(
             ErrorCode::Unknown

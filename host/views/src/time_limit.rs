@@ -1,4 +1,4 @@
-//! Stops statements that take too long.
+//! Stops statements that create tables or apply events, if they take too long. These run in the node's own process.
 
 use std::{
     sync::{

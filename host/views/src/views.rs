@@ -28,13 +28,11 @@ use crate::{
     definition::{NamedQuery, ViewDefinition},
     feed_consumer::{FeedConsumer, FeedSource, Progress},
     live_query::LiveQueries,
-    query::QueryRunner,
+    query_pool::{QueryCommand, QueryPool},
+    query_worker::QueryRequest,
     read_your_writes::{AppliedPositions, LatestEvents, WAIT_MAX},
 };
 
-/// The most queries that run on a node at once, and how long others wait.
-const QUERIES_MAX: usize = 8;
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most large pages of events in memory. Each has some megabytes at most.
 const LARGE_PAGES_MAX: usize = 8;
 /// The delay before a copy that can't be opened is tried again.
@@ -68,7 +66,7 @@ pub struct Views {
     copies: Mutex<BTreeMap<ViewName, Copies>>,
     /// Notified when the copies may have to change.
     changed: Arc<Notify>,
-    queries: Arc<Semaphore>,
+    queries: Arc<QueryPool>,
     large_pages: Arc<Semaphore>,
     latest_events: LatestEvents,
     pub(crate) live_queries: LiveQueries,
@@ -92,7 +90,7 @@ struct ViewCopy {
     sql: Arc<str>,
     path: PathBuf,
     definition: Arc<ViewDefinition>,
-    queries: QueryRunner,
+    queries: Arc<QueryPool>,
     progress: watch::Receiver<Progress>,
     applied: watch::Receiver<AppliedPositions>,
     task: JoinHandle<()>,
@@ -103,20 +101,25 @@ impl Drop for ViewCopy {
     fn drop(&mut self) {
         self.is_stopped.store(true, Ordering::Relaxed);
         self.task.abort();
+        self.queries.close_databases();
     }
 }
 
 impl Views {
     /// Creates the views of a node, with their databases in a directory.
     #[must_use]
-    pub fn new(directory: PathBuf, source: Arc<dyn FeedSource>) -> Self {
+    pub fn new(
+        directory: PathBuf,
+        source: Arc<dyn FeedSource>,
+        query_command: QueryCommand,
+    ) -> Self {
         Self {
             directory,
             latest_events: LatestEvents::new(Arc::clone(&source)),
             source,
             copies: Mutex::default(),
             changed: Arc::default(),
-            queries: Arc::new(Semaphore::new(QUERIES_MAX)),
+            queries: Arc::new(QueryPool::new(query_command)),
             large_pages: Arc::new(Semaphore::new(LARGE_PAGES_MAX)),
             live_queries: LiveQueries::default(),
             planted_bug: None,
@@ -283,7 +286,7 @@ impl Views {
             is_stopped: Arc::clone(&is_stopped),
             planted_bug: self.planted_bug,
         };
-        let (queries, task) = (QueryRunner::new(&path), tokio::spawn(task.run(delay)));
+        let (queries, task) = (Arc::clone(&self.queries), tokio::spawn(task.run(delay)));
         Some(Arc::new(ViewCopy {
             version,
             sql,
@@ -333,7 +336,7 @@ impl Views {
 
     async fn query_copy(
         &self,
-        copy: &Arc<ViewCopy>,
+        copy: &ViewCopy,
         query: &ViewQuery,
         after: &[Address],
         deadline: Instant,
@@ -346,18 +349,7 @@ impl Views {
             let types = copy.definition.handlers.keys().cloned().collect();
             self.latest_events.wait(&copy.applied, &types, after, deadline).await?;
         }
-        let slot = Arc::clone(&self.queries).acquire_owned();
-        let slot = tokio::time::timeout(QUEUE_TIMEOUT, slot).await;
-        let slot = slot.map_err(|_| ViewError::Busy)?.map_err(|_| ViewError::Busy)?;
-        let copy = Arc::clone(copy);
-        let run = move || {
-            let result = copy.queries.run(&sql, &parameters);
-            // The slot is held until the query has ended, also if the caller has left.
-            drop(slot);
-            result
-        };
-        let done = tokio::task::spawn_blocking(run).await;
-        done.map_err(|error| ViewError::Unavailable(error.to_string()))?
+        self.queries.run(&QueryRequest::new(&copy.path, sql, parameters)).await.map(Vec::from)
     }
 
     /// What the copy that answers queries has applied. The channel closes if another copy replaces it.

@@ -28,6 +28,6 @@ mod timers;
 mod topics;
 mod traces;
 mod versions;
-mod view_memory;
+mod view_queries;
 mod webhooks;
 mod workflows;

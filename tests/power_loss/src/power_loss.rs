@@ -66,8 +66,10 @@ fn open(
         engine: EngineConfig { planted_bug: planted, ..EngineConfig::default() },
         workers: 2,
     };
-    let (node, threads) = Cluster::open(options, EgressOptions::default(), None, runtime)
-        .expect("the node opens after a power loss");
+    let query_command = Arc::new(|| unreachable!("the test has no views"));
+    let (node, threads) =
+        Cluster::open(options, EgressOptions::default(), query_command, None, runtime)
+            .expect("the node opens after a power loss");
     (Arc::new(node), threads)
 }
 

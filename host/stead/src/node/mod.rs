@@ -7,8 +7,9 @@ mod open_files_limit;
 mod options;
 mod parent_death;
 mod shutdown;
+pub mod worker_process;
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
 use stead_cluster::{Cluster, ClusterThreads};
@@ -21,9 +22,6 @@ pub use shutdown::Shutdown;
 
 use self::listeners::{Listeners, local_address};
 use crate::{config::NodeConfig, error::CliError, runtime};
-
-/// The argument with which a node starts its own binary to compile a component.
-pub const COMPILE_WORKER: &str = "compile-worker";
 
 /// The addresses of a running node.
 #[derive(Debug, Clone, Copy)]
@@ -97,12 +95,14 @@ pub async fn run_until(
             stop_serving.requested(),
         )),
     ];
-    let service = cluster.map(|cluster| std::sync::Arc::new(cluster) as _).boxed();
+    let service = cluster.map(|cluster| Arc::new(cluster) as _).boxed();
     servers.extend(monitoring.map(|listener| {
         tokio::spawn(serve_monitoring(listener, service, stop_serving.requested().boxed()))
     }));
     let runtime = tokio::runtime::Handle::current();
-    let open = move || Cluster::open(node_options, egress, cluster_options, &runtime);
+    let query_command = Arc::new(worker_process::query_command);
+    let open =
+        move || Cluster::open(node_options, egress, query_command, cluster_options, &runtime);
     let (cluster, threads) = tokio::task::spawn_blocking(open)
         .await
         .map_err(|error| CliError::failed(format!("could not open the node: {error}")))?

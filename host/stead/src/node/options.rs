@@ -3,7 +3,6 @@
 use std::{
     net::{IpAddr, SocketAddr, TcpListener, UdpSocket},
     path::Path,
-    process::Command,
     sync::Arc,
 };
 
@@ -18,7 +17,7 @@ use stead_node::{
 };
 use stead_telemetry::ExporterOptions;
 
-use super::COMPILE_WORKER;
+use super::worker_process;
 use crate::{
     config::{Bootstrap, ByteSize, NodeConfig, duration},
     error::CliError,
@@ -229,12 +228,7 @@ fn sandbox(config: &NodeConfig, directory: &Path, memory: &MemoryLimits) -> Sand
         shared => shared.into(),
     });
     // Compile in a child process: its memory and time can be limited.
-    options.compiler = Compiler::Child(Arc::new(|| {
-        let program = std::env::current_exe().unwrap_or_else(|_| "/proc/self/exe".into());
-        let mut command = Command::new(program);
-        command.arg(COMPILE_WORKER);
-        command
-    }));
+    options.compiler = Compiler::Child(Arc::new(worker_process::compile_command));
     options
 }
 

@@ -1,11 +1,16 @@
 //! Queries of views: their parameters and limits.
 
-use stead_api::{ViewError, ViewQuery};
+use std::{process::Command, sync::Arc};
+
+use stead_api::{ViewError, ViewParameter, ViewQuery};
+use stead_views::Views;
 
 use crate::{
     SUMS, pay,
-    support::{Feeds, Node, name},
+    support::{Feeds, Node, QUERY_WORKER, name},
 };
+
+const ENDLESS: &str = "with recursive n(i) as (select 1 union all select i + 1 from n)";
 
 async fn node_with_sums(directory: &std::path::Path) -> Node {
     let feeds = Feeds::new();
@@ -39,7 +44,6 @@ async fn named_query_checks_its_arguments() {
 /// Each of these statements would change the view, leave it, or never end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hostile_statements_are_refused_or_stopped() {
-    const ENDLESS: &str = "with recursive n(i) as (select 1 union all select i + 1 from n)";
     let directory = tempfile::tempdir().expect("a directory");
     let node = node_with_sums(directory.path()).await;
     for sql in [
@@ -69,7 +73,7 @@ async fn hostile_statements_are_refused_or_stopped() {
     }
     let many = node.query(&"vacuum;".repeat(9_000)).await;
     assert!(matches!(many, Err(ViewError::Query(_))), "{many:?}");
-    let columns = (0..90).map(|n| format!("zeroblob(1000000) as c{n}")).collect::<Vec<_>>();
+    let columns = (0..20).map(|n| format!("zeroblob(1000000) as c{n}")).collect::<Vec<_>>();
     let wide = node.query(&format!("select {}", columns.join(", "))).await;
     assert!(matches!(wide, Err(ViewError::ResultTooLarge(_))), "{wide:?}");
     let rows = node.query(&format!("{ENDLESS} select i from n")).await;
@@ -78,45 +82,48 @@ async fn hostile_statements_are_refused_or_stopped() {
     assert!(matches!(bytes, Err(ViewError::ResultTooLarge(_))), "{bytes:?}");
     let endless = node.query(&format!("{ENDLESS} select max(i) as a from n")).await;
     assert!(matches!(endless, Err(ViewError::TimeLimit(_))), "{endless:?}");
-    let long = |length| format!("printf('%.*c', {length}, 'a')");
-    for function in ["instr", "ltrim", "unhex", "json_patch"] {
-        let slow = node
-            .query(&format!("select {function}({}, {} || 'b') as a", long(1_000_000), long(50_000)))
-            .await;
-        assert!(
-            matches!(&slow, Err(ViewError::Query(reason)) if reason.contains("too long")),
-            "{slow:?}"
-        );
-    }
-    let short = "select json_array(instr('äb', 'b'), replace('ab', 'a', 1), trim(null, 'a'), json_patch('{}', '[]')) as a";
-    assert_eq!(node.query(short).await.as_deref(), Ok(r#"[{"a":"[2,\"1b\",null,[]]"}]"#));
     // The view still works.
     assert_eq!(node.query("select sum(total) as t from sums").await.as_deref(), Ok(r#"[{"t":6}]"#));
 }
 
-/// SQLite checks the time limit only between rows. One row with thousands of calls of `like` took minutes.
+/// The query process begins with a sparse file of 250 MiB, so that a slow disk reaches the limit before the time is up.
 #[tokio::test]
-async fn hostile_row_with_many_calls_is_refused() {
+async fn hostile_sort_gets_limited_temporary_files() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let command = Arc::new(|| {
+        let script =
+            r#"f=$(mktemp) && truncate -s 250M "$f" && exec 9<"$f" && rm "$f" && exec "$0""#;
+        let mut command = Command::new("sh");
+        command.args(["-c", script, QUERY_WORKER]);
+        command
+    });
+    let views = Views::new(directory.path().to_owned(), Feeds::new(), command);
+    let node = Node::run(views, 1, SUMS);
+    // This query runs long enough to be checked, and has no files of its own.
+    let count = format!("{ENDLESS} select max(i) as a from (select i from n limit 500000)");
+    node.wait_for(&count, r#"[{"a":500000}]"#).await;
+    let result =
+        node.query(&format!("{ENDLESS} select zeroblob(100000) as a from n order by i desc")).await;
+    let is_refused =
+        matches!(&result, Err(ViewError::Query(why)) if why.contains("256 MiB of temporary files"));
+    assert!(is_refused, "{result:?}");
+}
+
+/// Parameters are encoded on their way to the query process.
+#[tokio::test]
+async fn parameters_keep_their_types() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = node_with_sums(directory.path()).await;
-    // Each subquery doubles the expression in the compiled statement.
-    let doubled = |expression: &str, times| {
-        let innermost = format!("select {expression} as a from sums");
-        (0..times).fold(innermost, |inner, _| format!("select a + a as a from ({inner})"))
-    };
-    for (expression, times, expected) in [
-        ("total like '%1'", 5, "32 calls of `like`"),
-        ("total glob '*1'", 5, "32 calls of `like`"),
-        ("hex(total)", 9, "512 function calls"),
-        ("total || total", 13, "instructions"),
+    for (value, expected) in [
+        (ViewParameter::Null, "NULL"),
+        (ViewParameter::Boolean(true), "1"),
+        (ViewParameter::Integer(i64::MIN), "-9223372036854775808"),
+        (ViewParameter::Real(2.0), "2.0"),
+        (ViewParameter::Text("2".into()), "'2'"),
     ] {
-        let allowed = node.query(&doubled(expression, times - 1)).await;
-        assert!(allowed.is_ok(), "{expression}: {allowed:?}");
-        let refused = node.query(&doubled(expression, times)).await;
-        assert!(
-            matches!(&refused, Err(ViewError::Query(reason)) if reason.contains(expected)),
-            "{refused:?}"
-        );
+        let sql = "select quote(:value) as a".into();
+        let query = ViewQuery::Sql { sql, parameters: vec![("value".into(), value)] };
+        let rows = node.views.query(name(), query, &[]).await.expect("rows");
+        assert_eq!(String::from_utf8_lossy(&rows), format!(r#"[{{"a":"{expected}"}}]"#));
     }
-    assert!(node.query("explain query plan select * from sums").await.is_ok());
 }

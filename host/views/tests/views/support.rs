@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     path::Path,
+    process::Command,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -24,6 +25,8 @@ use tokio::{sync::watch, task::JoinHandle};
 /// How long a test waits for a view.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const PARTITIONS: usize = 12;
+/// The program that runs queries.
+pub const QUERY_WORKER: &str = env!("CARGO_BIN_EXE_stead-query-worker");
 
 /// The events of some partitions.
 #[derive(Default)]
@@ -153,7 +156,13 @@ impl Node {
         sql: &str,
         bug: Option<PlantedBug>,
     ) -> Self {
-        let views = Views::new(directory.to_owned(), Arc::clone(feeds) as _).with_planted_bug(bug);
+        let query_command = Arc::new(|| Command::new(QUERY_WORKER));
+        let views = Views::new(directory.to_owned(), Arc::clone(feeds) as _, query_command);
+        Self::run(views.with_planted_bug(bug), version, sql)
+    }
+
+    /// As [`Self::start`], with views that the caller has created.
+    pub fn run(views: Views, version: u64, sql: &str) -> Self {
         let views = Arc::new(views);
         let deployed = watch::Sender::<DeployedViews>::default();
         let (running, receiver) = (Arc::clone(&views), deployed.subscribe());

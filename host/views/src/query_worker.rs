@@ -1,0 +1,122 @@
+//! The child process that runs queries for a node, one after the other.
+//!
+//! Requests and responses pass through pipes between two copies of one binary, and are never stored. So their format has
+//! no version.
+
+use std::{
+    collections::VecDeque,
+    ffi::OsString,
+    io::{self, Read, Write},
+    path::Path,
+    process::ExitCode,
+};
+
+use bytes::Bytes;
+use rustix::event::{PollFd, PollFlags, poll};
+use serde::{Deserialize, Serialize};
+use stead_api::{ViewError, ViewParameter};
+
+use crate::query::QueryConnection;
+
+/// How many databases a process keeps open.
+const CONNECTIONS_MAX: usize = 16;
+
+/// A query, as the node sends it.
+#[derive(Serialize, Deserialize)]
+pub struct QueryRequest {
+    /// The path of the database.
+    path: OsString,
+    sql: String,
+    parameters: Vec<Parameter>,
+}
+
+/// The rows as a JSON array of objects, or why the query failed.
+pub type QueryResponse = Result<Bytes, ViewError>;
+
+#[derive(Serialize, Deserialize)]
+struct Parameter {
+    name: String,
+    #[serde(with = "TaggedValue")]
+    value: ViewParameter,
+}
+
+/// The encoding of a [`ViewParameter`] with a tag. postcard can't decode an enum without one.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "ViewParameter")]
+enum TaggedValue {
+    Null,
+    Boolean(bool),
+    Integer(i64),
+    Real(f64),
+    Text(String),
+}
+
+/// The open databases, the most recently used one first.
+#[derive(Default)]
+struct Connections(VecDeque<(OsString, QueryConnection)>);
+
+/// The main function of a query process. It answers the requests on its standard input, and ends with the node.
+#[must_use]
+pub fn query_worker_main() -> ExitCode {
+    // If the machine runs out of memory, the kernel ends this process and not the node.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
+    std::thread::spawn(exit_when_input_closes);
+    let (mut input, mut output) = (io::stdin().lock(), io::stdout().lock());
+    let mut connections = Connections::default();
+    while let Ok(request) = read_request(&mut input) {
+        let response = encode(&connections.run(request));
+        if output.write_all(&response).and_then(|()| output.flush()).is_err() {
+            break;
+        }
+    }
+    ExitCode::FAILURE
+}
+
+/// Encodes a request or a response. Its length comes first, as a big-endian `u32`.
+pub fn encode(message: &impl Serialize) -> Vec<u8> {
+    let body = postcard::to_allocvec(message).expect("all fields can be encoded");
+    let length = u32::try_from(body.len()).expect("statements and results are limited");
+    [&length.to_be_bytes()[..], &body].concat()
+}
+
+fn read_request(input: &mut impl Read) -> io::Result<QueryRequest> {
+    let mut length = [0; 4];
+    input.read_exact(&mut length)?;
+    let mut body = Vec::new();
+    input.take(u32::from_be_bytes(length).into()).read_to_end(&mut body)?;
+    postcard::from_bytes(&body).map_err(io::Error::other)
+}
+
+/// Ends the process when the node has ended, also during a query. Only the node enforces the time limit.
+fn exit_when_input_closes() {
+    let input = io::stdin();
+    // Without requested events, `poll` returns only when the pipe is closed.
+    while poll(&mut [PollFd::new(&input, PollFlags::empty())], None).is_err() {}
+    std::process::exit(0);
+}
+
+impl QueryRequest {
+    /// Creates a request to query the database at a path.
+    pub fn new(path: &Path, sql: String, parameters: Vec<(String, ViewParameter)>) -> Self {
+        let parameters = parameters.into_iter().map(|(name, value)| Parameter { name, value });
+        Self { path: path.into(), sql, parameters: parameters.collect() }
+    }
+}
+
+impl Connections {
+    fn run(&mut self, request: QueryRequest) -> QueryResponse {
+        let QueryRequest { path, sql, parameters } = request;
+        let index = self.0.iter().position(|(open, _)| *open == path);
+        let connection = match index.and_then(|index| self.0.remove(index)) {
+            Some((_, connection)) => connection,
+            None => QueryConnection::open(Path::new(&path))?,
+        };
+        let parameters: Vec<_> =
+            parameters.into_iter().map(|Parameter { name, value }| (name, value)).collect();
+        // An error closes the connection: the cached statement of a failed query may hold much memory.
+        let rows = connection.run(&sql, &parameters)?;
+        self.0.push_front((path, connection));
+        self.0.truncate(CONNECTIONS_MAX);
+        Ok(rows.into())
+    }
+}

@@ -1,0 +1,155 @@
+//! Queries of views run in child processes, which limit their time and memory.
+
+use std::time::Duration;
+
+use http::Method;
+use serde_json::json;
+use stead_model::topic;
+use stead_tests::{
+    cli::stead,
+    node::{Node, binary},
+    process::{self, Process},
+    recorder,
+};
+
+use super::fixture::{FEW_PARTITIONS, Fixture, problem};
+
+const NOTES: &str = "
+    create virtual table notes using fts5(text);
+    -- on: notes/published
+    insert into notes values (:text);
+    -- query: search(words text)
+    select snippet(notes, 0, '[', ']', '', 2) as found from notes where notes match :words;";
+const QUICK_SEARCH: &str = "/views/notes/search?words=rare";
+/// One call of `snippet` for this search takes many minutes.
+const SLOW_SEARCH: &str = "/views/notes/search?words=a+a+a+a";
+
+async fn start_with_notes(fixture: &Fixture) -> Node {
+    let node = fixture.start(&[FEW_PARTITIONS]).await;
+    add_notes(&node).await;
+    node
+}
+
+/// Deploys a view of two notes. One note has the same word very often.
+async fn add_notes(node: &Node) {
+    node.deploy_bytes(topic::COMPONENT, &json!({"type": "notes"})).await;
+    for text in ["a ".repeat(200_000), "rare word".into()] {
+        assert!(node.post("/topics/notes", &json!({"text": text})).await.status.is_success());
+    }
+    node.deploy_view("notes", NOTES).await;
+    node.wait_until("the view has the notes", async || finds_rare_word(node).await).await;
+}
+
+async fn finds_rare_word(node: &Node) -> bool {
+    let response = node.get(QUICK_SEARCH).await;
+    response.status == 200 && response.json() == json!([{"found": "[rare] word"}])
+}
+
+/// Waits until a process has used a tenth of a second of processor time, which only the slow search does.
+async fn wait_for_slow_search(node: &Node, pid: u32) {
+    let is_busy = |process: Process| process.processor_time >= Duration::from_millis(100);
+    node.wait_until("the search runs", async || Process::read(pid).is_some_and(is_busy)).await;
+}
+
+async fn wait_for_end(node: &Node, pid: u32) {
+    node.wait_until("the query process has ended", async || Process::read(pid).is_none()).await;
+}
+
+/// The only query process of a node.
+async fn query_process(node: &Node) -> u32 {
+    assert!(finds_rare_word(node).await);
+    node.wait_until("there is one query process", async || node.children().len() == 1).await;
+    node.children()[0].pid
+}
+
+/// SQLite checks a time limit only between rows. So any caller could occupy all slots for queries with such searches.
+#[tokio::test(flavor = "multi_thread")]
+async fn hostile_search_is_stopped_at_the_time_limit() {
+    let fixture = Fixture::new();
+    let node = start_with_notes(&fixture).await;
+    let process = query_process(&node).await;
+    let other_search = async {
+        wait_for_slow_search(&node, process).await;
+        assert!(finds_rare_word(&node).await);
+    };
+    let (response, ()) = tokio::join!(node.get(SLOW_SEARCH), other_search);
+    problem(&response, 504, "query-timeout");
+    wait_for_end(&node, process).await;
+    assert!(finds_rare_word(&node).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hostile_query_gets_limited_memory() {
+    let fixture = Fixture::new();
+    let node = start_with_notes(&fixture).await;
+    // All arguments of a function are in memory at the same time.
+    let values: Vec<_> = (0..900).map(|nth| format!("large || {nth}")).collect();
+    let table = "with t as materialized (select zeroblob(1000000) as large)";
+    let sql = format!("{table} select length(max({})) as a from t", values.join(", "));
+    let refused = stead(&node, &["sql", "notes", &sql]).await;
+    assert!(refused.stderr.contains("more than 64 MiB of memory"), "{refused:?}");
+    assert!(finds_rare_word(&node).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn killed_query_process_is_replaced() {
+    let fixture = Fixture::new();
+    let node = start_with_notes(&fixture).await;
+    let kill = async |pid: u32| {
+        process::signal(pid, "KILL");
+        wait_for_end(&node, pid).await;
+    };
+    kill(query_process(&node).await).await;
+    let process = query_process(&node).await;
+    let kill_during_search = async {
+        wait_for_slow_search(&node, process).await;
+        kill(process).await;
+    };
+    let (response, ()) = tokio::join!(node.get(SLOW_SEARCH), kill_during_search);
+    problem(&response, 503, "unavailable");
+    assert!(finds_rare_word(&node).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn busy_query_process_ends_with_its_node() {
+    let fixture = Fixture::new();
+    let node = start_with_notes(&fixture).await;
+    let process = query_process(&node).await;
+    let kill_node = async {
+        wait_for_slow_search(&node, process).await;
+        node.signal("KILL");
+    };
+    let (response, ()) = tokio::join!(node.client.get(node.ingress, SLOW_SEARCH), kill_node);
+    assert!(response.is_err(), "{response:?}");
+    wait_for_end(&node, process).await;
+}
+
+/// Otherwise the deleted files of the view would keep their disk space.
+#[tokio::test(flavor = "multi_thread")]
+async fn query_process_ends_when_a_view_is_deleted() {
+    let fixture = Fixture::new();
+    let node = start_with_notes(&fixture).await;
+    let process = query_process(&node).await;
+    let deleted = node.admin_request(Method::DELETE, "/views/notes", &json!({})).await;
+    assert!(deleted.status.is_success(), "{}", deleted.text());
+    wait_for_end(&node, process).await;
+}
+
+/// An upgrade replaces the binary before the node restarts. The node then failed to start its child processes.
+#[tokio::test(flavor = "multi_thread")]
+async fn child_processes_start_after_the_binary_is_deleted() {
+    let fixture = Fixture::new();
+    let directory =
+        tempfile::tempdir_in(binary().parent().expect("a parent")).expect("a directory");
+    let (link, cache) = (directory.path().join("stead"), fixture.path().join("empty-cache"));
+    std::fs::hard_link(binary(), &link).expect("a link");
+    let settings = [
+        FEW_PARTITIONS,
+        ("STEAD_BINARY", link.to_str().expect("a text")),
+        ("STEAD_NODE_COMPILE_CACHE", cache.to_str().expect("a text")),
+    ];
+    let node = fixture.start(&settings).await;
+    drop(directory);
+    recorder::deploy(&node, json!({})).await;
+    add_notes(&node).await;
+}
