@@ -13,7 +13,7 @@ use std::{
 
 use serde_json::Value;
 use stead_model::Random;
-use stead_tests::{client::Client, exactly_once::EntityEvents};
+use stead_tests::{client::Client, exactly_once::EntityEvents, node_api::FEED_START};
 use tokio::task::JoinHandle;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,7 +43,7 @@ impl FeedReaders {
                 nodes: nodes.to_vec(),
                 random: random.fork(),
                 client: Client::new(REQUEST_TIMEOUT),
-                position: "0-0-0".into(),
+                position: FEED_START.into(),
                 read: Read::default(),
             };
             tokio::spawn(reader.run(Arc::clone(&is_stopping)))

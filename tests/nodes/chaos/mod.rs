@@ -14,6 +14,7 @@ mod call_log;
 mod callers;
 mod feed_readers;
 mod injection;
+mod rebuilt_view;
 mod replicas;
 mod run;
 mod schedule;

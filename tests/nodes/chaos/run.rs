@@ -19,6 +19,7 @@ use super::{
     callers::{Addresses, Callers, query, record},
     feed_readers::FeedReaders,
     injection::{Injector, NODES},
+    rebuilt_view::RebuiltView,
     replicas::compare,
     schedule::{Fault, Schedule},
     tallies::Tallies,
@@ -45,6 +46,7 @@ pub struct Run {
     feed_readers: Option<FeedReaders>,
     transfers: Option<Transfers>,
     tallies: Option<Tallies>,
+    rebuilt_view: Option<RebuiltView>,
     random: Random,
     is_soak: bool,
     injected: BTreeMap<Fault, usize>,
@@ -82,10 +84,13 @@ impl Run {
         let pause = Duration::from_millis(if is_soak { 50 } else { 200 });
         let tallies =
             Tallies::start(cluster.node(0), &cluster.ingresses(), pause, &mut random).await;
+        let nodes: Vec<_> = cluster.running().map(|node| (node.ingress, node.admin)).collect();
+        let rebuild_interval = Duration::from_secs(if is_soak { 120 } else { 10 });
         Self {
             path: directory.path().to_owned(),
             directory: Some(directory),
-            nodes: cluster.running().map(|node| (node.ingress, node.admin)).collect(),
+            rebuilt_view: Some(RebuiltView::start(nodes.clone(), rebuild_interval)),
+            nodes,
             feed_readers: Some(FeedReaders::start(&admins, PARTITIONS, &mut random)),
             transfers: Some(transfers),
             tallies: Some(tallies),
@@ -255,8 +260,13 @@ impl Run {
             }
         }
         if let Some(tallies) = self.tallies.take() {
-            for difference in tallies.finish(&self.cluster).await {
+            for difference in tallies.finish(&self.cluster, PARTITIONS).await {
                 self.add_violation(difference);
+            }
+        }
+        if let Some(view) = self.rebuilt_view.take() {
+            for violation in view.finish().await {
+                self.add_violation(violation);
             }
         }
         if let Some(readers) = self.feed_readers.take() {

@@ -1,5 +1,5 @@
 //! Meters record many events under a few keys. A subscription and a view count them by key, each on its own. A processor
-//! publishes each to a topic. All three must have the numbers that the callers have recorded.
+//! publishes each to a topic. All three must have the numbers that are in the journal.
 
 use std::{
     collections::BTreeMap,
@@ -11,11 +11,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use http::Method;
 use serde_json::{Value, json};
 use stead_guest_builder::guest;
 use stead_model::{Random, topic};
-use stead_tests::{client::Client, cluster::Cluster, node::Node};
+use stead_tests::{client::Client, cluster::Cluster, node::Node, node_api::FEED_START};
 use tokio::task::JoinHandle;
 
 const KEYS: u64 = 50;
@@ -59,10 +58,7 @@ impl Tallies {
         node.deploy_bytes(topic::COMPONENT, &json!({"type": "serials"})).await;
         let events = json!({"type": "meter", "key": "serial", "events": {"recorded": "publish"}});
         node.deploy(&guest, &json!({"type": "relay", "subscriptions": {"meters": events}})).await;
-        let sent =
-            node.client.send(Method::PUT, node.admin, "/views/tallies", &[], VIEW.to_owned());
-        let response = sent.await.expect("a response");
-        assert_eq!(response.status, 200, "{}", response.text());
+        node.deploy_view("tallies", VIEW).await;
         let is_stopping = Arc::<AtomicBool>::default();
         let start = |number| {
             let (ingresses, random) = (ingresses.to_vec(), random.fork());
@@ -72,25 +68,21 @@ impl Tallies {
     }
 
     /// Waits until all events are counted. Returns the differences.
-    pub async fn finish(self, cluster: &Cluster) -> Vec<String> {
+    pub async fn finish(self, cluster: &Cluster, partitions: u16) -> Vec<String> {
         self.is_stopping.store(true, Ordering::Relaxed);
-        let mut expected = Counts::new();
+        let mut acknowledged = Counts::new();
         for caller in self.callers {
             for (key, count) in caller.await.expect("no panic") {
-                *expected.entry(key).or_default() += count;
+                *acknowledged.entry(key).or_default() += count;
             }
         }
-        let total: u64 = expected.values().sum();
+        let total: u64 = acknowledged.values().sum();
         println!("{total} events of meters were counted by key");
         let mut differences = Vec::new();
-        let mut stored = 0;
-        for meter in 0..METERS {
-            let status = cluster.node(0).admin_get_json(&format!("/entities/meter/{meter}")).await;
-            stored += status["last-sequence"].as_u64().unwrap_or_default();
-        }
-        if stored != total {
-            differences.push(format!("the meters have {stored} events, not {total}"));
-        }
+        let counted = async || Some(journal_counts(cluster.node(0), partitions).await);
+        differences.extend(compare("the journal", &acknowledged, counted).await);
+        // Equal to the counts in the journal, unless there is a difference already.
+        let expected = acknowledged;
         let counted = async || subscription_counts(cluster.node(0), expected.keys()).await;
         differences.extend(compare("the subscription", &expected, counted).await);
         let counted = async || Some(topic_counts(cluster.node(0), expected.keys()).await);
@@ -157,6 +149,19 @@ async fn compare(
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Counts the events in the feeds of a node's replicas.
+async fn journal_counts(node: &Node, partitions: u16) -> Counts {
+    let mut counts = Counts::new();
+    for partition in 0..partitions {
+        let add = |event: &Value| {
+            let key = event["body"]["serial"].as_str().expect("a serial");
+            *counts.entry(key.to_owned()).or_default() += 1;
+        };
+        node.read_feed(partition, "meter", &mut FEED_START.to_owned(), add).await;
+    }
+    counts
 }
 
 async fn subscription_counts(node: &Node, keys: impl Iterator<Item = &String>) -> Option<Counts> {
