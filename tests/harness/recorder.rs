@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use futures::{StreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
 use stead_guest_builder::guest;
@@ -16,6 +17,8 @@ use crate::{
 
 /// The maximum number of events in one outcome.
 const EVENTS_PER_COMMAND_MAX: u64 = 1_000;
+/// How many acknowledged commands are retried at the same time.
+const CONCURRENT_RETRIES: usize = 8;
 
 /// Deploys the recorder under a manifest, of which only the type is filled in here.
 pub async fn deploy(node: &Node, mut manifest: Value) -> Value {
@@ -107,9 +110,13 @@ pub fn totals(response: &Response) -> (u64, String) {
 pub async fn retry_sample(node: &Node, history: &mut History, count: usize, random: &mut Random) {
     let sample = history.sample(count, random);
     assert!(!sample.is_empty(), "no command was acknowledged");
-    for (entity, serial) in sample {
+    let retries = stream::iter(sample).map(async |(entity, serial)| {
         let body = json!({"serial": serial});
         let response = node.call_with_key(&entity, "record", &serial, &body).await;
+        (entity, serial, response)
+    });
+    let mut responses = retries.buffered(CONCURRENT_RETRIES);
+    while let Some((entity, serial, response)) = responses.next().await {
         assert_eq!(response.status, 200, "{entity} {serial}: {}", response.text());
         assert_eq!(response.header("stead-replayed"), "true", "{entity} {serial}");
         let acknowledgement = acknowledgement(&response);

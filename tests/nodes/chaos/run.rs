@@ -125,6 +125,11 @@ impl Run {
                 self.inject(fault).await;
                 next = schedule.next(random);
             }
+            // After the last fault, more load would only slow the checks down.
+            if next.is_none() {
+                self.transfers.iter().for_each(Transfers::stop);
+                self.tallies.iter().for_each(Tallies::stop);
+            }
             self.finish_phase(phase, &mut callers).await;
         }
     }

@@ -67,9 +67,14 @@ impl Tallies {
         Self { callers: (0..CALLERS).map(start).collect(), is_stopping }
     }
 
+    /// Lets each caller end after its present command.
+    pub fn stop(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
     /// Waits until all events are counted. Returns the differences.
     pub async fn finish(self, cluster: &Cluster, partitions: u16) -> Vec<String> {
-        self.is_stopping.store(true, Ordering::Relaxed);
+        self.stop();
         let mut acknowledged = Counts::new();
         for caller in self.callers {
             for (key, count) in caller.await.expect("no panic") {

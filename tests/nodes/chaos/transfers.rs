@@ -75,9 +75,14 @@ impl Transfers {
         Self { accounts, callers: (0..callers).map(start).collect(), is_stopping }
     }
 
+    /// Lets each caller end after its present transfer.
+    pub fn stop(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
     /// Waits for the last transfers, compares the balances with them, and returns the violations.
     pub async fn finish(self, cluster: &Cluster) -> Vec<String> {
-        self.is_stopping.store(true, Ordering::Relaxed);
+        self.stop();
         let (mut transfers, mut violations) = (Vec::new(), Vec::new());
         let callers = futures::future::join_all(self.callers);
         match tokio::time::timeout(END_TIMEOUT, callers).await {

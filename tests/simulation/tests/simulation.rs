@@ -8,10 +8,12 @@ use stead_simulation::{PlantedBug, RunOptions, check_engine_crash, find_bug, run
 /// The seeds that are run to find a bug.
 const BUG_SEEDS: Range<u64> = 1..301;
 /// Seeds that have found a bug. They are tried first, because these bugs need a long search from seed 1.
-const FINDING_SEEDS: [(&str, u64); 4] = [
+const FINDING_SEEDS: [(&str, u64); 6] = [
+    ("durable-before-sync", 56),
     ("failed-replica-keeps-running", 152),
-    ("proposal-term-ignored", 41),
-    ("read-index-without-quorum", 92),
+    ("proposal-term-ignored", 155),
+    ("read-index-without-quorum", 75),
+    ("unservable-leadership-kept", 77),
     ("vote-not-durable", 354),
 ];
 
