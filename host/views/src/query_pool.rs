@@ -53,6 +53,20 @@ struct QueryProcess {
     output: BufReader<ChildStdout>,
 }
 
+/// Why a process has not answered. The process is not used again.
+#[derive(Debug, thiserror::Error)]
+enum ProcessError {
+    #[error("a process for the query can't be started: {0}")]
+    Start(io::Error),
+    #[error("the process that ran the query has crashed or was killed: {0}")]
+    Ended(io::Error),
+    #[error(
+        "the query needs more than {} MiB of temporary files; sort or group fewer rows, or add an index",
+        TEMPORARY_BYTES_MAX >> 20
+    )]
+    TemporaryFilesTooLarge,
+}
+
 impl QueryPool {
     /// Creates a pool without processes.
     pub fn new(command: QueryCommand) -> Self {
@@ -66,19 +80,35 @@ impl QueryPool {
     pub async fn run(&self, request: &QueryRequest) -> QueryResponse {
         let slot = tokio::time::timeout(QUEUE_TIMEOUT, self.slots.acquire()).await;
         let _slot = slot.map_err(|_| ViewError::Busy)?.map_err(|_| ViewError::Busy)?;
-        let (process, generation) = self.take_idle();
-        let mut process = match process {
-            Some(process) => process,
-            None => QueryProcess::start((self.command)()).await.map_err(|error| {
-                ViewError::Unavailable(format!("a process for the query can't be started: {error}"))
-            })?,
+        let timeout = Duration::from_millis(QUERY_TIMEOUT_MS);
+        let response = tokio::time::timeout(timeout, self.run_in_process(request)).await;
+        response.map_err(|_| ViewError::TimeLimit(QUERY_TIMEOUT_MS))?
+    }
+
+    async fn run_in_process(&self, request: &QueryRequest) -> QueryResponse {
+        let (mut idle_process, generation) = {
+            let mut idle = self.lock();
+            (idle.processes.pop(), idle.generation)
         };
-        let response = process.run_within_limits(request).await?;
-        let mut idle = self.lock();
-        if idle.generation == generation {
-            idle.processes.push(process);
+        loop {
+            let was_idle = idle_process.is_some();
+            let mut process = match idle_process.take() {
+                Some(process) => process,
+                None => QueryProcess::start((self.command)()).await.map_err(ProcessError::Start)?,
+            };
+            match process.run(request).await {
+                Ok(response) => {
+                    let mut idle = self.lock();
+                    if idle.generation == generation {
+                        idle.processes.push(process);
+                    }
+                    return response;
+                }
+                // The kernel or an operator may have killed the process while it was idle. A new process gets the query.
+                Err(ProcessError::Ended(_)) if was_idle => {}
+                Err(error) => return Err(error.into()),
+            }
         }
-        response
     }
 
     /// Ends all processes, each after its present query. A deleted database takes disk space while a process has it open.
@@ -86,15 +116,6 @@ impl QueryPool {
         let mut idle = self.lock();
         idle.processes.clear();
         idle.generation += 1;
-    }
-
-    /// Returns an idle process if there is one, and the present generation.
-    fn take_idle(&self) -> (Option<QueryProcess>, u64) {
-        let mut idle = self.lock();
-        let mut processes = std::iter::from_fn(|| idle.processes.pop());
-        // The kernel or an operator may have killed an idle process.
-        let process = processes.find_map(|mut process| process.is_alive().then_some(process));
-        (process, idle.generation)
     }
 
     fn lock(&self) -> MutexGuard<'_, IdleProcesses> {
@@ -114,29 +135,11 @@ impl QueryProcess {
         Ok(Self { child, input, output })
     }
 
-    fn is_alive(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(None))
-    }
-
-    /// Returns the response of the process. After an error, the process must be dropped.
-    async fn run_within_limits(
-        &mut self,
-        request: &QueryRequest,
-    ) -> Result<QueryResponse, ViewError> {
+    async fn run(&mut self, request: &QueryRequest) -> Result<QueryResponse, ProcessError> {
         let pid = self.child.id().expect("the process was not awaited");
         tokio::select! {
-            biased;
-            response = self.exchange(request) => response.map_err(|error| {
-                tracing::warn!(%error, pid, "a query process has failed");
-                ViewError::Unavailable("the process that ran the query has ended".into())
-            }),
-            () = tokio::time::sleep(Duration::from_millis(QUERY_TIMEOUT_MS)) => {
-                Err(ViewError::TimeLimit(QUERY_TIMEOUT_MS))
-            }
-            () = temporary_files_exceed_limit(pid) => Err(ViewError::Query(format!(
-                "the query needs more than {} MiB of temporary files; sort or group fewer rows, or add an index",
-                TEMPORARY_BYTES_MAX >> 20
-            ))),
+            response = self.exchange(request) => response.map_err(ProcessError::Ended),
+            () = wait_for_large_temporary_files(pid) => Err(ProcessError::TemporaryFilesTooLarge),
         }
     }
 
@@ -149,8 +152,17 @@ impl QueryProcess {
     }
 }
 
-/// Returns when the temporary files of a process are too large.
-async fn temporary_files_exceed_limit(pid: u32) {
+impl From<ProcessError> for ViewError {
+    fn from(error: ProcessError) -> Self {
+        match error {
+            ProcessError::Start(_) | ProcessError::Ended(_) => Self::Unavailable(error.to_string()),
+            ProcessError::TemporaryFilesTooLarge => Self::Query(error.to_string()),
+        }
+    }
+}
+
+/// Returns when the temporary files of a process exceed their limit.
+async fn wait_for_large_temporary_files(pid: u32) {
     loop {
         tokio::time::sleep(TEMPORARY_POLL_INTERVAL).await;
         let bytes = tokio::task::spawn_blocking(move || temporary_bytes(pid)).await;

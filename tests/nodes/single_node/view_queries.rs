@@ -95,17 +95,16 @@ async fn hostile_query_gets_limited_memory() {
 async fn killed_query_process_is_replaced() {
     let fixture = Fixture::new();
     let node = start_with_notes(&fixture).await;
-    let kill = async |pid: u32| {
-        process::signal(pid, "KILL");
-        wait_for_end(&node, pid).await;
-    };
-    kill(query_process(&node).await).await;
+    process::signal(query_process(&node).await, "KILL");
+    assert!(finds_rare_word(&node).await, "a new process replaces an idle one");
     let process = query_process(&node).await;
-    let kill_during_search = async {
-        wait_for_slow_search(&node, process).await;
-        kill(process).await;
+    process::signal(process, "KILL");
+    wait_for_end(&node, process).await;
+    let kill_new_process = async {
+        node.wait_until("a new process runs", async || !node.children().is_empty()).await;
+        process::signal(node.children()[0].pid, "KILL");
     };
-    let (response, ()) = tokio::join!(node.get(SLOW_SEARCH), kill_during_search);
+    let (response, ()) = tokio::join!(node.get(SLOW_SEARCH), kill_new_process);
     problem(&response, 503, "unavailable");
     assert!(finds_rare_word(&node).await);
 }
