@@ -19,6 +19,9 @@ pub struct ViewStatus {
     pub next_version: Option<SequenceNumber>,
     /// The queries, each with the parameters that its callers must give: `above?least=LEAST`.
     pub queries: Vec<String>,
+    /// The events that the newest version applies, each as `TYPE/EVENT`.
+    #[serde(default)]
+    pub source_events: Vec<String>,
     /// How many events the copy has applied.
     pub events: u64,
     /// How many entities the view ignores, because one of their events could not be applied.

@@ -294,6 +294,7 @@ impl Service for Cluster {
         sql: String,
     ) -> BoxFuture<'_, Result<SequenceNumber, ViewError>> {
         Box::pin(async move {
+            self.0.views.check(sql.clone()).await?;
             let change = ViewChange::Deploy { name, sql: sql.into() };
             let version = self.0.core.change_view(change).await?;
             version.ok_or_else(|| ViewError::Unavailable("the view was deleted again".into()))

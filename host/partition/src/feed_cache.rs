@@ -111,7 +111,7 @@ impl FeedCache {
     }
 
     /// The entry of the newest event, or [`Self::evicted_through`] if the cache is empty.
-    pub fn newest_event_index(&self) -> LogIndex {
+    pub fn end_index(&self) -> LogIndex {
         self.events.back().map_or(self.evicted_through, |(position, _)| position.entry.index)
     }
 
@@ -148,5 +148,6 @@ fn event_bytes(event: &FeedEvent) -> usize {
 }
 
 fn memory_bytes(event: &FeedEvent) -> usize {
-    size_of::<(FeedPosition, FeedEvent)>() + event_bytes(event)
+    let id_bytes = event.recorded.from.id.as_str().len();
+    size_of::<(FeedPosition, FeedEvent)>() + id_bytes + event_bytes(event)
 }

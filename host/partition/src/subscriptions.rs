@@ -42,7 +42,7 @@ pub struct Subscriptions {
     readers: Vec<FeedReader>,
     /// The reader that reads first. It changes when the others leave no space in a log entry.
     first: usize,
-    /// The last entry that the store showed.
+    /// The store's applied index at the last read.
     applied: LogIndex,
     cache: FeedCache,
     planted_bug: Option<PlantedBug>,
@@ -138,7 +138,7 @@ impl Subscriptions {
         let mut active =
             self.readers.iter().filter(|reader| reader.active_subscription().is_some());
         self.cache.evicted_through() > self.applied
-            && active.any(|reader| !reader.can_read_cache(&self.cache))
+            && active.any(|reader| !reader.has_reached_cache(&self.cache))
     }
 
     /// Reads events, as far as their messages fit into the outbox and a log entry. `applied` is the last
@@ -174,7 +174,7 @@ impl Subscriptions {
             let position = reader.next_position(store)?;
             let Some(subscription) = reader.active_subscription() else { continue };
             let source = &subscription.source;
-            let reads_cache = reader.can_read_cache(&self.cache);
+            let reads_cache = reader.has_reached_cache(&self.cache);
             let page: &FeedPage = match pages.entry((position, source.clone(), reads_cache)) {
                 Entry::Occupied(page) => page.into_mut(),
                 Entry::Vacant(page) => {
@@ -201,7 +201,7 @@ impl Subscriptions {
             reader.position = Some(page.position);
             // When the store has applied later entries, the reader returns to the store. That advances the reader's
             // position past the events that are not cached.
-            let end = if reads_cache { self.cache.newest_event_index() } else { applied };
+            let end = if reads_cache { self.cache.end_index() } else { applied };
             reader.caught_up_at = page.is_last.then_some(end);
             reader.is_ready = reader.can_read(applied, &self.cache);
             bytes += reader.unrecorded_bytes();
@@ -287,14 +287,14 @@ impl FeedReader {
     }
 
     /// Whether the reader has read all events before those of the cache.
-    fn can_read_cache(&self, cache: &FeedCache) -> bool {
+    fn has_reached_cache(&self, cache: &FeedCache) -> bool {
         // A position may be in the middle of an entry, so only earlier entries are read completely.
         self.caught_up_at.is_some_and(|through| through >= cache.evicted_through())
             || self.position.is_some_and(|position| position.entry.index > cache.evicted_through())
     }
 
     fn can_read(&self, applied: LogIndex, cache: &FeedCache) -> bool {
-        let end = if self.can_read_cache(cache) { cache.newest_event_index() } else { applied };
+        let end = if self.has_reached_cache(cache) { cache.end_index() } else { applied };
         let is_caught_up = self.caught_up_at.is_some_and(|through| through >= end);
         !is_caught_up && self.messages.is_empty() && self.in_flight.is_none()
     }

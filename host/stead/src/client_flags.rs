@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::de::DeserializeOwned;
+use stead_api::DeployedType;
 
 use crate::{
     client::{Client, Request},
@@ -92,6 +93,17 @@ impl ClientFlags {
 }
 
 impl Session {
+    /// Lists the deployed types.
+    pub async fn deployed_types(&self) -> Result<Vec<DeployedType>, CliError> {
+        #[derive(serde::Deserialize)]
+        struct TypeList {
+            types: Vec<DeployedType>,
+        }
+        let action = "listing types";
+        let response = self.admin.send(action, Request::get("/types")).await?;
+        Ok(response.json::<TypeList>(action)?.types)
+    }
+
     /// The URL of the ingress, for examples. Unless it is configured, the node is asked for its port.
     pub async fn ingress_url(&self) -> NodeUrl {
         let port = if self.is_ingress_default { self.ingress_port().await } else { None };

@@ -2,6 +2,7 @@
 
 use rusqlite::{
     Connection,
+    config::DbConfig,
     hooks::{AuthAction, AuthContext, Authorization},
     limits::Limit,
 };
@@ -46,12 +47,20 @@ pub fn limit(database: &Connection) -> rusqlite::Result<()> {
     ] {
         database.set_limit(limit, value)?;
     }
-    limit_process_memory(database, MEMORY_BYTES_MAX)
+    // Statements can't write to the tables behind a full-text index.
+    database.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
+    limit_memory(database, MEMORY_BYTES_MAX)
 }
 
-/// Lowers the limit on SQLite's memory, for all connections of the process. From a quarter of the limit on, caches stop growing.
-pub fn limit_process_memory(database: &Connection, bytes_max: i64) -> rusqlite::Result<()> {
-    database.pragma_update(None, "hard_heap_limit", bytes_max)?;
+/// Lowers the limit on SQLite's memory, for all connections of the process. Later calls can't raise it.
+pub fn limit_process_memory(bytes_max: i64) -> rusqlite::Result<()> {
+    limit_memory(&Connection::open_in_memory()?, bytes_max)
+}
+
+/// From a quarter of the limit on, SQLite's caches stop growing.
+fn limit_memory(database: &Connection, bytes_max: i64) -> rusqlite::Result<()> {
+    let sql = format!("pragma hard_heap_limit = {bytes_max}");
+    let bytes_max: i64 = database.query_row(&sql, [], |row| row.get(0))?;
     database.pragma_update(None, "soft_heap_limit", bytes_max / 4)
 }
 

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    path::Path,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -28,6 +28,10 @@ const EVENT_TIMEOUT: Duration = Duration::from_secs(5);
 const TRANSACTION_DURATION: Duration = Duration::from_secs(1);
 /// The most entities that a view ignores because of failed events.
 const FAILED_ENTITIES_MAX: usize = 10_000;
+/// From this size of SQLite's write-ahead log (WAL) on, the writer waits for the running queries and empties the WAL.
+const WAL_BYTES_MAX: u64 = 16 << 20;
+/// How long the writer waits for locks. Emptying the WAL can wait for two queries, one after the other.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The tables for the state of the copy.
 const SYSTEM_TABLES: &str = "
@@ -45,6 +49,9 @@ const SYSTEM_TABLES: &str = "
 /// The database of a view, opened by its only writer.
 pub struct ViewDatabase {
     connection: Connection,
+    wal_path: PathBuf,
+    /// Whether the view may use the conflict resolution `fail`, which keeps the earlier changes of a failed statement.
+    may_use_fail: bool,
     handlers: HashMap<EntityType, HashMap<String, Vec<Handler>>>,
     positions: BTreeMap<PartitionId, FeedPosition>,
     events: u64,
@@ -154,6 +161,7 @@ impl ViewDatabase {
     ) -> Result<Self, DatabaseError> {
         let mut connection = Connection::open(path)?;
         authorizer::limit(&connection)?;
+        connection.busy_timeout(BUSY_TIMEOUT)?;
         connection.pragma_update(None, "journal_mode", "wal")?;
         // A loss of power can undo the last transactions. Their events are then applied again.
         connection.pragma_update(None, "synchronous", "normal")?;
@@ -179,8 +187,12 @@ impl ViewDatabase {
         }
         let (positions, failures) = (read_positions(&read)?, read_failures(&read)?);
         drop(read);
+        let mut wal_path = path.as_os_str().to_owned();
+        wal_path.push("-wal");
         Ok(Self {
             connection,
+            wal_path: wal_path.into(),
+            may_use_fail: text.to_ascii_lowercase().contains("fail"),
             handlers,
             positions,
             events: events.unsigned_abs(),
@@ -245,6 +257,7 @@ impl ViewDatabase {
         pages: &[(PartitionId, FeedPage)],
         from: usize,
     ) -> Result<Option<usize>, DatabaseError> {
+        self.limit_wal()?;
         loop {
             match self.try_apply(pages, from)? {
                 Applied::All => return Ok(None),
@@ -252,6 +265,15 @@ impl ViewDatabase {
                 Applied::RolledBack => {}
             }
         }
+    }
+
+    /// SQLite's own checkpoints don't wait for queries. So while queries overlap, the WAL would grow without limit.
+    fn limit_wal(&self) -> rusqlite::Result<()> {
+        if std::fs::metadata(&self.wal_path).is_ok_and(|wal| wal.len() > WAL_BYTES_MAX) {
+            // After a timeout, the next transaction tries again.
+            self.connection.query_row("pragma wal_checkpoint(truncate)", [], |_| Ok(()))?;
+        }
+        Ok(())
     }
 
     fn try_apply(
@@ -299,7 +321,9 @@ impl ViewDatabase {
                     continue;
                 }
             }
-            let run = || apply_event(&transaction, handlers, event);
+            // Otherwise SQLite itself undoes a single statement that fails.
+            let needs_savepoint = handlers.len() > 1 || self.may_use_fail;
+            let run = || apply_event(&transaction, handlers, event, needs_savepoint);
             let reason = match self.time_limit.run(EVENT_TIMEOUT, run) {
                 Ok(()) => {
                     events += 1;
@@ -368,15 +392,17 @@ fn apply_event(
     transaction: &Transaction<'_>,
     handlers: &[Handler],
     event: &FeedEvent,
+    needs_savepoint: bool,
 ) -> Result<(), EventError> {
     let data: Option<Value> = serde_json::from_slice(&event.event.body).ok();
-    // SQLite itself undoes a single statement that fails.
-    if let [handler] = handlers {
-        return execute(transaction, handler, event, data.as_ref());
+    let execute_all = || {
+        handlers.iter().try_for_each(|handler| execute(transaction, handler, event, data.as_ref()))
+    };
+    if !needs_savepoint {
+        return execute_all();
     }
     run(transaction, "savepoint event")?;
-    let result =
-        handlers.iter().try_for_each(|handler| execute(transaction, handler, event, data.as_ref()));
+    let result = execute_all();
     // After some errors, SQLite has rolled back the whole transaction with the savepoint.
     if !transaction.is_autocommit() {
         if result.is_err() {

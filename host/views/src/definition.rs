@@ -16,7 +16,7 @@ use std::{
     time::Duration,
 };
 
-use rusqlite::{Connection, Statement};
+use rusqlite::{Connection, ErrorCode, Statement};
 use stead_api::{ViewError, ViewParameter};
 use stead_model::EntityType;
 
@@ -172,17 +172,23 @@ impl ViewDefinition {
             TimeLimit::install(&mut database, Default::default()).map_err(storage_error)?;
         authorizer::restrict(&mut database, Access::Schema).map_err(storage_error)?;
         for statement in &self.schema {
-            if prepare_change(&database, statement)?.parameter_count() > 0 {
+            if prepare_write(&database, statement)?.parameter_count() > 0 {
                 let reason = "only statements after `-- on: TYPE/EVENT` have parameters";
                 return Err(definition_error(statement.line, reason));
             }
+            let last_row = last_schema_row(&database).map_err(storage_error)?;
             let created = time_limit.run(SCHEMA_TIMEOUT, || database.execute_batch(&statement.sql));
             created.map_err(|error| statement.error(&error))?;
+            if has_index_without_content(&database, last_row).map_err(storage_error)? {
+                let reason =
+                    "a full-text index has to store its own text: remove the option `content`";
+                return Err(definition_error(statement.line, reason));
+            }
         }
         authorizer::restrict(&mut database, Access::Handler).map_err(storage_error)?;
         let handlers = self.handlers.values().flat_map(HashMap::values).flatten();
         for statement in handlers {
-            let prepared = prepare_change(&database, statement)?;
+            let prepared = prepare_write(&database, statement)?;
             if prepared.column_count() > 0 || prepared.readonly() || !statement.changes_rows() {
                 let reason =
                     "a statement for events has to insert, update or delete, without `returning`";
@@ -210,7 +216,12 @@ impl SqlStatement {
     }
 
     fn error(&self, error: &rusqlite::Error) -> ViewError {
-        definition_error(self.line, error.to_string())
+        match error.sqlite_error_code() {
+            Some(ErrorCode::OutOfMemory) => {
+                definition_error(self.line, "the statement needs too much memory; simplify it")
+            }
+            _ => definition_error(self.line, error.to_string()),
+        }
     }
 }
 
@@ -371,7 +382,7 @@ fn prepare<'a>(
 }
 
 /// Prepares a statement that creates tables or changes rows. Unlike a query, it will run in the node's own process.
-fn prepare_change<'a>(
+fn prepare_write<'a>(
     database: &'a Connection,
     statement: &SqlStatement,
 ) -> Result<Statement<'a>, ViewError> {
@@ -379,6 +390,26 @@ fn prepare_change<'a>(
     statement_size::check(database, &prepared, &statement.sql)
         .map_err(|error| statement.error(&error))?;
     Ok(prepared)
+}
+
+fn last_schema_row(database: &Connection) -> rusqlite::Result<i64> {
+    database.query_row("select coalesce(max(rowid), 0) from sqlite_schema", [], |row| row.get(0))
+}
+
+/// Whether a full-text index was created after this row of the schema, without a table for its text.
+///
+/// Such an index reads its text from another table, with statements that no limit applies to. A long chain of such indexes
+/// overflows the stack.
+fn has_index_without_content(database: &Connection, after_row: i64) -> rusqlite::Result<bool> {
+    // Only virtual tables have no root page.
+    let sql = "
+        select exists (
+            select 1 from sqlite_schema as virtual_table
+            where rowid > ?1 and type = 'table' and rootpage = 0 and not exists (
+                select 1 from sqlite_schema where rowid > ?1 and name = virtual_table.name || '_content'
+            )
+        )";
+    database.query_row(sql, [after_row], |row| row.get(0))
 }
 
 /// The names of a statement's parameters, with their first character. Parameters without a name are listed
@@ -466,6 +497,27 @@ mod tests {
         check(&format!("{tables}-- on: a/b\ndelete from f where rowid = :n;")).expect("no search");
     }
 
+    /// A chain of 2,500 indexes, each with the previous one as its content, crashed all nodes at the first event.
+    #[test]
+    fn hostile_index_with_external_content_is_refused() {
+        for before in ["", "create table f_content (id);"] {
+            for option in ["content = t", "CONTENT='t'", "c = t"] {
+                let index = format!("create virtual table f using fts5(id, {option});");
+                check_error(&format!("{TABLE}{before}{index}\n{HANDLER}"), 2, "its own text");
+            }
+        }
+    }
+
+    #[test]
+    fn hostile_write_behind_an_index_is_refused() {
+        let tables = "create virtual table f using fts5(text);";
+        check_error(
+            &format!("{tables}\n-- on: a/b\ndelete from f_data;"),
+            3,
+            "may not be modified",
+        );
+    }
+
     #[test]
     fn hostile_arguments_of_quadratic_functions_are_refused() {
         let long = |length| format!("printf('%.*c', {length}, 'a')");
@@ -551,7 +603,7 @@ mod tests {
         check_error(&format!("{TABLE}-- on: a/b\nvacuum"), 3, "insert, update or delete");
     }
 
-    /// Such statements would occupy the metadata leader.
+    /// Such statements would occupy every node.
     #[test]
     fn tables_without_end_are_refused() {
         let numbers = "with recursive n(i) as (select 1 union all select i + 1 from n)";

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use rusqlite::{Connection, ErrorCode, OpenFlags, Row, Statement, types::ValueRef};
+use serde::{Deserialize, Serialize};
 use stead_api::{ViewError, ViewParameter};
 
 use crate::{
@@ -13,7 +14,7 @@ use crate::{
 };
 
 /// The most memory of SQLite in a query process.
-const MEMORY_BYTES_MAX: i64 = 64 << 20;
+pub const MEMORY_BYTES_MAX: i64 = 64 << 20;
 /// The largest result.
 const ROWS_MAX: usize = 10_000;
 const RESULT_BYTES_MAX: usize = 8 << 20;
@@ -21,21 +22,49 @@ const RESULT_BYTES_MAX: usize = 8 << 20;
 /// A connection that can only read.
 pub struct QueryConnection(Connection);
 
+/// Why a query failed.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum QueryError {
+    /// The database is damaged or missing, and has to be built again.
+    Damaged(String),
+    /// Any other reason.
+    Other(ViewError),
+}
+
+impl From<ViewError> for QueryError {
+    fn from(error: ViewError) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<QueryError> for ViewError {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::Damaged(reason) => Self::Unavailable(format!(
+                "this node's copy of the view is damaged, and is being built again: {reason}"
+            )),
+            QueryError::Other(error) => error,
+        }
+    }
+}
+
 impl QueryConnection {
-    /// Opens a database, and limits the memory of SQLite in this process.
+    /// Opens a database.
     ///
     /// # Errors
     /// If the file can't be read.
-    pub fn open(path: &Path) -> Result<Self, ViewError> {
+    pub fn open(path: &Path) -> Result<Self, QueryError> {
         let open = || {
             let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
             let mut connection = Connection::open_with_flags(path, flags)?;
             authorizer::limit(&connection)?;
-            authorizer::limit_process_memory(&connection, MEMORY_BYTES_MAX)?;
             authorizer::restrict(&mut connection, Access::Query)?;
             Ok(Self(connection))
         };
-        open().map_err(|error| query_error(&error))
+        open().map_err(|error| match path.try_exists() {
+            Ok(false) => QueryError::Damaged("its file is missing".into()),
+            Ok(true) | Err(_) => query_error(&error),
+        })
     }
 
     /// Runs a statement without a time limit. Returns the rows as a JSON array of objects.
@@ -46,17 +75,16 @@ impl QueryConnection {
         &self,
         sql: &str,
         parameters: &[(String, ViewParameter)],
-    ) -> Result<Vec<u8>, ViewError> {
+    ) -> Result<Vec<u8>, QueryError> {
         // rusqlite would parse all statements in a recursion.
         let parts = sql_text::split(sql, &[]);
-        let parts =
-            parts.map_err(|(line, reason)| ViewError::Query(format!("line {line}: {reason}")))?;
+        let parts = parts.map_err(|(line, reason)| refusal(format!("line {line}: {reason}")))?;
         let [Part::Statement { sql, .. }] = parts.as_slice() else {
-            return Err(ViewError::Query("a query is a single statement".into()));
+            return Err(refusal("a query is a single statement"));
         };
         let mut statement = self.0.prepare_cached(sql).map_err(|error| query_error(&error))?;
         if statement.column_count() == 0 {
-            return Err(ViewError::Query("the statement returns no rows; use `select`".into()));
+            return Err(refusal("the statement returns no rows; use `select`"));
         }
         bind(&mut statement, parameters)?;
         read_rows(&mut statement)
@@ -66,17 +94,17 @@ impl QueryConnection {
 fn bind(
     statement: &mut Statement<'_>,
     parameters: &[(String, ViewParameter)],
-) -> Result<(), ViewError> {
+) -> Result<(), QueryError> {
     let names = parameter_names(statement);
     if let Some((unknown, _)) =
         parameters.iter().find(|(name, _)| !names.iter().any(|used| used.get(1..) == Some(name)))
     {
-        return Err(ViewError::Query(format!("the statement has no parameter :{unknown}")));
+        return Err(refusal(format!("the statement has no parameter :{unknown}")));
     }
     for (index, name) in names.iter().enumerate() {
         let given = parameters.iter().find(|(given, _)| name.get(1..) == Some(given));
         let Some((_, value)) = given else {
-            return Err(ViewError::Query(format!("the parameter {name} has no value")));
+            return Err(refusal(format!("the parameter {name} has no value")));
         };
         let index = index + 1;
         let bound = match value {
@@ -91,8 +119,8 @@ fn bind(
     Ok(())
 }
 
-fn read_rows(statement: &mut Statement<'_>) -> Result<Vec<u8>, ViewError> {
-    let columns = column_names(statement).map_err(ViewError::Query)?;
+fn read_rows(statement: &mut Statement<'_>) -> Result<Vec<u8>, QueryError> {
+    let columns = column_names(statement).map_err(refusal)?;
     let keys: Vec<Vec<u8>> = columns.iter().map(json).collect();
     let (mut result, mut count) = (vec![b'['], 0);
     let mut rows = statement.raw_query();
@@ -110,14 +138,19 @@ fn read_rows(statement: &mut Statement<'_>) -> Result<Vec<u8>, ViewError> {
     Ok(result)
 }
 
-fn too_large() -> ViewError {
-    ViewError::ResultTooLarge(format!(
-        "the result has more than {ROWS_MAX} rows or {RESULT_BYTES_MAX} bytes; select less, for example \
-         with `limit`"
-    ))
+fn refusal(reason: impl Into<String>) -> QueryError {
+    ViewError::Query(reason.into()).into()
 }
 
-fn write_row(row: &Row<'_>, keys: &[Vec<u8>], result: &mut Vec<u8>) -> Result<(), ViewError> {
+fn too_large() -> QueryError {
+    let reason = format!(
+        "the result has more than {ROWS_MAX} rows or {} MiB; select less, for example with `limit`",
+        RESULT_BYTES_MAX >> 20
+    );
+    ViewError::ResultTooLarge(reason).into()
+}
+
+fn write_row(row: &Row<'_>, keys: &[Vec<u8>], result: &mut Vec<u8>) -> Result<(), QueryError> {
     result.push(b'{');
     for (index, key) in keys.iter().enumerate() {
         if index > 0 {
@@ -146,22 +179,28 @@ fn json(value: &(impl serde::Serialize + ?Sized)) -> Vec<u8> {
     serde_json::to_vec(value).expect("texts and numbers can be written")
 }
 
-fn query_error(error: &rusqlite::Error) -> ViewError {
+fn query_error(error: &rusqlite::Error) -> QueryError {
     let text = error.to_string();
     match error.sqlite_error_code() {
-        Some(ErrorCode::OutOfMemory) => ViewError::Query(format!(
+        Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => QueryError::Damaged(text),
+        Some(ErrorCode::OutOfMemory) => refusal(format!(
             "the query needs more than {} MiB of memory; use fewer or smaller values",
             MEMORY_BYTES_MAX >> 20
         )),
+        Some(ErrorCode::AuthorizationForStatementDenied) => {
+            refusal(format!("{text}: a query can only read the tables of its view"))
+        }
         Some(
             ErrorCode::Unknown
             | ErrorCode::TooBig
             | ErrorCode::TypeMismatch
-            | ErrorCode::ParameterOutOfRange
-            | ErrorCode::AuthorizationForStatementDenied,
+            | ErrorCode::ParameterOutOfRange,
         )
-        | None => ViewError::Query(text),
-        Some(_) => ViewError::Unavailable(format!("the view can't be read: {text}")),
+        | None => refusal(text),
+        Some(ErrorCode::DiskFull) => {
+            ViewError::Unavailable("the disk for the query's temporary files is full".into()).into()
+        }
+        Some(_) => ViewError::Unavailable(format!("the view can't be read: {text}")).into(),
     }
 }
 

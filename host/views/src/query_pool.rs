@@ -1,4 +1,4 @@
-//! The child processes in which a node runs the queries of views.
+//! The child processes in which a node runs the queries of views, and checks their files.
 //!
 //! SQLite can't interrupt a function, and one call of `snippet` can take hours. A process can be killed at any time. It
 //! also has a memory limit of its own, so a query can't take the memory of other queries.
@@ -16,15 +16,23 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, BufReader},
     process::{Child, ChildStdin, ChildStdout},
     sync::Semaphore,
+    time::timeout,
 };
 
-use crate::query_worker::{QueryRequest, QueryResponse, encode};
+use crate::{
+    query::QueryError,
+    query_worker::{ProcessRequest, ProcessResponse, QueryRequest, encode},
+};
 
-/// The most queries that run on a node at once, and how long others wait.
+/// The most queries that run on a node at once, in all and for one view. So the slow queries of one view block no other view.
 const QUERIES_MAX: usize = 8;
+const VIEW_QUERIES_MAX: usize = 4;
+/// The most files that are checked at once. Checks don't wait for queries, so a view with slow queries can be replaced.
+const CHECKS_MAX: usize = 2;
+/// How long a query or a check waits for a slot.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a query may take.
-const QUERY_TIMEOUT_MS: u64 = 5_000;
+/// How long a query or a check may take.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The largest size of a query's temporary files together, and how often the size is checked.
 const TEMPORARY_BYTES_MAX: u64 = 256 << 20;
 const TEMPORARY_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -35,14 +43,15 @@ pub type QueryCommand = Arc<dyn Fn() -> Command + Send + Sync>;
 /// The query processes of a node. A process is started when a query finds no idle one.
 pub struct QueryPool {
     command: QueryCommand,
-    slots: Semaphore,
+    query_slots: Semaphore,
+    check_slots: Semaphore,
     idle: Mutex<IdleProcesses>,
 }
 
 #[derive(Default)]
 struct IdleProcesses {
     processes: Vec<QueryProcess>,
-    /// Grows with each call of [`QueryPool::close_databases`]. Processes of an earlier generation are not used again.
+    /// Grows with each call of [`QueryPool::retire_processes`]. Processes of an earlier generation are not used again.
     generation: u64,
 }
 
@@ -56,10 +65,10 @@ struct QueryProcess {
 /// Why a process has not answered. The process is not used again.
 #[derive(Debug, thiserror::Error)]
 enum ProcessError {
-    #[error("a process for the query can't be started: {0}")]
+    #[error("a child process for SQL can't be started: {0}")]
     Start(io::Error),
-    #[error("the process that ran the query has crashed or was killed: {0}")]
-    Ended(io::Error),
+    #[error("the child process that ran the SQL has crashed or was killed: {0}")]
+    NoResponse(io::Error),
     #[error(
         "the query needs more than {} MiB of temporary files; sort or group fewer rows, or add an index",
         TEMPORARY_BYTES_MAX >> 20
@@ -70,22 +79,53 @@ enum ProcessError {
 impl QueryPool {
     /// Creates a pool without processes.
     pub fn new(command: QueryCommand) -> Self {
-        Self { command, slots: Semaphore::new(QUERIES_MAX), idle: Mutex::default() }
+        Self {
+            command,
+            query_slots: Semaphore::new(QUERIES_MAX),
+            check_slots: Semaphore::new(CHECKS_MAX),
+            idle: Mutex::default(),
+        }
     }
 
-    /// Runs a query. If the future is dropped, the query is stopped.
+    /// Runs a query. `view_slots` is the share of the query's view, from [`Self::view_slots`]. If the future is dropped, the
+    /// query is stopped.
     ///
     /// # Errors
     /// If the statement is refused or fails, or reaches a limit.
-    pub async fn run(&self, request: &QueryRequest) -> QueryResponse {
-        let slot = tokio::time::timeout(QUEUE_TIMEOUT, self.slots.acquire()).await;
-        let _slot = slot.map_err(|_| ViewError::Busy)?.map_err(|_| ViewError::Busy)?;
-        let timeout = Duration::from_millis(QUERY_TIMEOUT_MS);
-        let response = tokio::time::timeout(timeout, self.run_in_process(request)).await;
-        response.map_err(|_| ViewError::TimeLimit(QUERY_TIMEOUT_MS))?
+    pub async fn query(&self, query: QueryRequest, view_slots: &Semaphore) -> ProcessResponse {
+        let slots = async { (view_slots.acquire().await, self.query_slots.acquire().await) };
+        let _slots = timeout(QUEUE_TIMEOUT, slots).await.map_err(|_| ViewError::Busy)?;
+        let response = timeout(REQUEST_TIMEOUT, self.run(ProcessRequest::Query(query))).await;
+        let timeout_ms = u64::try_from(REQUEST_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
+        response.map_err(|_| ViewError::TimeLimit(timeout_ms))?
     }
 
-    async fn run_in_process(&self, request: &QueryRequest) -> QueryResponse {
+    /// Creates the share of one view in the queries that run at once.
+    pub fn view_slots() -> Semaphore {
+        Semaphore::new(VIEW_QUERIES_MAX)
+    }
+
+    /// Checks the content of a view's file, within the limits of a query.
+    ///
+    /// # Errors
+    /// If the file is invalid, or reaches a limit.
+    pub async fn check(&self, text: String) -> Result<(), ViewError> {
+        let slot = timeout(QUEUE_TIMEOUT, self.check_slots.acquire()).await;
+        let _slot = slot.map_err(|_| ViewError::Busy)?;
+        let too_slow = |_| ViewError::Definition {
+            line: 1,
+            reason: format!(
+                "creating the tables and compiling the statements took longer than {} s",
+                REQUEST_TIMEOUT.as_secs()
+            ),
+        };
+        timeout(REQUEST_TIMEOUT, self.run(ProcessRequest::Check(text)))
+            .await
+            .map_err(too_slow)??;
+        Ok(())
+    }
+
+    async fn run(&self, request: ProcessRequest) -> ProcessResponse {
         let (mut idle_process, generation) = {
             let mut idle = self.lock();
             (idle.processes.pop(), idle.generation)
@@ -96,7 +136,7 @@ impl QueryPool {
                 Some(process) => process,
                 None => QueryProcess::start((self.command)()).await.map_err(ProcessError::Start)?,
             };
-            match process.run(request).await {
+            match process.run(&request).await {
                 Ok(response) => {
                     let mut idle = self.lock();
                     if idle.generation == generation {
@@ -105,14 +145,14 @@ impl QueryPool {
                     return response;
                 }
                 // The kernel or an operator may have killed the process while it was idle. A new process gets the query.
-                Err(ProcessError::Ended(_)) if was_idle => {}
+                Err(ProcessError::NoResponse(_)) if was_idle => {}
                 Err(error) => return Err(error.into()),
             }
         }
     }
 
     /// Ends all processes, each after its present query. A deleted database takes disk space while a process has it open.
-    pub fn close_databases(&self) {
+    pub fn retire_processes(&self) {
         let mut idle = self.lock();
         idle.processes.clear();
         idle.generation += 1;
@@ -135,15 +175,15 @@ impl QueryProcess {
         Ok(Self { child, input, output })
     }
 
-    async fn run(&mut self, request: &QueryRequest) -> Result<QueryResponse, ProcessError> {
+    async fn run(&mut self, request: &ProcessRequest) -> Result<ProcessResponse, ProcessError> {
         let pid = self.child.id().expect("the process was not awaited");
         tokio::select! {
-            response = self.exchange(request) => response.map_err(ProcessError::Ended),
+            response = self.exchange(request) => response.map_err(ProcessError::NoResponse),
             () = wait_for_large_temporary_files(pid) => Err(ProcessError::TemporaryFilesTooLarge),
         }
     }
 
-    async fn exchange(&mut self, request: &QueryRequest) -> io::Result<QueryResponse> {
+    async fn exchange(&mut self, request: &ProcessRequest) -> io::Result<ProcessResponse> {
         self.input.write_all(&encode(request)).await?;
         let length = self.output.read_u32().await?;
         let mut body = Vec::new();
@@ -152,12 +192,14 @@ impl QueryProcess {
     }
 }
 
-impl From<ProcessError> for ViewError {
+impl From<ProcessError> for QueryError {
     fn from(error: ProcessError) -> Self {
-        match error {
-            ProcessError::Start(_) | ProcessError::Ended(_) => Self::Unavailable(error.to_string()),
-            ProcessError::TemporaryFilesTooLarge => Self::Query(error.to_string()),
-        }
+        Self::Other(match error {
+            ProcessError::Start(_) | ProcessError::NoResponse(_) => {
+                ViewError::Unavailable(error.to_string())
+            }
+            ProcessError::TemporaryFilesTooLarge => ViewError::Query(error.to_string()),
+        })
     }
 }
 
@@ -172,16 +214,16 @@ async fn wait_for_large_temporary_files(pid: u32) {
     }
 }
 
-/// SQLite's temporary files are in no directory, so only the file descriptors of the process show them.
+/// SQLite's temporary files are unlinked, so only the file descriptors of the process show them.
 fn temporary_bytes(pid: u32) -> u64 {
     let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let sizes = descriptors.filter_map(|descriptor| {
         let file = std::fs::metadata(descriptor.path()).ok()?;
         let target = std::fs::read_link(descriptor.path()).ok()?;
-        // The databases of replaced views, and a rotated log, are in no directory either.
+        // The databases of replaced views, and a rotated log, are unlinked, too.
         let is_database = target.file_name()?.to_str()?.contains(".sqlite");
-        let is_log = descriptor.file_name() == "2";
-        (file.nlink() == 0 && !is_database && !is_log).then_some(file.len())
+        let is_stderr = descriptor.file_name() == "2";
+        (file.nlink() == 0 && !is_database && !is_stderr).then_some(file.len())
     });
     sizes.sum()
 }

@@ -1,4 +1,4 @@
-//! The child process that runs queries for a node, one after the other.
+//! The child process that runs queries and checks the files of views for a node, one after the other.
 //!
 //! Requests and responses pass through pipes between two copies of one binary, and are never stored. So their format has
 //! no version.
@@ -14,14 +14,28 @@ use std::{
 use bytes::Bytes;
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::{Deserialize, Serialize};
-use stead_api::{ViewError, ViewParameter};
+use stead_api::ViewParameter;
 
-use crate::query::QueryConnection;
+use crate::{
+    authorizer, definition,
+    query::{MEMORY_BYTES_MAX, QueryConnection, QueryError},
+};
 
 /// How many databases a process keeps open.
 const CONNECTIONS_MAX: usize = 16;
+/// The stack for checking a view's file: half as much as the node's threads have, which will parse the same file.
+const CHECK_STACK_BYTES: usize = 1 << 20;
 
-/// A query, as the node sends it.
+/// What the node asks of a query process.
+#[derive(Serialize, Deserialize)]
+pub enum ProcessRequest {
+    /// Run a query.
+    Query(QueryRequest),
+    /// Check the content of a view's file. The response has no rows.
+    Check(String),
+}
+
+/// A query of one database.
 #[derive(Serialize, Deserialize)]
 pub struct QueryRequest {
     /// The path of the database.
@@ -30,8 +44,8 @@ pub struct QueryRequest {
     parameters: Vec<Parameter>,
 }
 
-/// The rows as a JSON array of objects, or why the query failed.
-pub type QueryResponse = Result<Bytes, ViewError>;
+/// The rows as a JSON array of objects, or why the request failed.
+pub type ProcessResponse = Result<Bytes, QueryError>;
 
 #[derive(Serialize, Deserialize)]
 struct Parameter {
@@ -60,12 +74,16 @@ struct Connections(VecDeque<(OsString, QueryConnection)>);
 pub fn query_worker_main() -> ExitCode {
     // If the machine runs out of memory, the kernel ends this process and not the node.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
+    authorizer::limit_process_memory(MEMORY_BYTES_MAX).expect("SQLite works");
     std::thread::spawn(exit_when_input_closes);
     let (mut input, mut output) = (io::stdin().lock(), io::stdout().lock());
     let mut connections = Connections::default();
     while let Ok(request) = read_request(&mut input) {
-        let response = encode(&connections.run(request));
-        if output.write_all(&response).and_then(|()| output.flush()).is_err() {
+        let response = match request {
+            ProcessRequest::Query(query) => connections.run(query),
+            ProcessRequest::Check(text) => check(text),
+        };
+        if output.write_all(&encode(&response)).and_then(|()| output.flush()).is_err() {
             break;
         }
     }
@@ -79,12 +97,19 @@ pub fn encode(message: &impl Serialize) -> Vec<u8> {
     [&length.to_be_bytes()[..], &body].concat()
 }
 
-fn read_request(input: &mut impl Read) -> io::Result<QueryRequest> {
+fn read_request(input: &mut impl Read) -> io::Result<ProcessRequest> {
     let mut length = [0; 4];
     input.read_exact(&mut length)?;
     let mut body = Vec::new();
     input.take(u32::from_be_bytes(length).into()).read_to_end(&mut body)?;
     postcard::from_bytes(&body).map_err(io::Error::other)
+}
+
+fn check(text: String) -> ProcessResponse {
+    let thread = std::thread::Builder::new().stack_size(CHECK_STACK_BYTES);
+    let thread = thread.spawn(move || definition::check(&text)).expect("a thread");
+    thread.join().expect("no panic")?;
+    Ok(Bytes::new())
 }
 
 /// Ends the process when the node has ended, also during a query. Only the node enforces the time limit.
@@ -104,7 +129,7 @@ impl QueryRequest {
 }
 
 impl Connections {
-    fn run(&mut self, request: QueryRequest) -> QueryResponse {
+    fn run(&mut self, request: QueryRequest) -> ProcessResponse {
         let QueryRequest { path, sql, parameters } = request;
         let index = self.0.iter().position(|(open, _)| *open == path);
         let connection = match index.and_then(|index| self.0.remove(index)) {

@@ -8,7 +8,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -28,6 +28,7 @@ use crate::{
     definition::{NamedQuery, ViewDefinition},
     feed_consumer::{FeedConsumer, FeedSource, Progress},
     live_query::LiveQueries,
+    query::QueryError,
     query_pool::{QueryCommand, QueryPool},
     query_worker::QueryRequest,
     read_your_writes::{AppliedPositions, LatestEvents, WAIT_MAX},
@@ -91,6 +92,9 @@ struct ViewCopy {
     path: PathBuf,
     definition: Arc<ViewDefinition>,
     queries: Arc<QueryPool>,
+    query_slots: Semaphore,
+    /// The damage that a query has found. Applying events reads only a part of the database, and may never find it.
+    damage: OnceLock<String>,
     progress: watch::Receiver<Progress>,
     applied: watch::Receiver<AppliedPositions>,
     task: JoinHandle<()>,
@@ -101,7 +105,7 @@ impl Drop for ViewCopy {
     fn drop(&mut self) {
         self.is_stopped.store(true, Ordering::Relaxed);
         self.task.abort();
-        self.queries.close_databases();
+        self.queries.retire_processes();
     }
 }
 
@@ -226,7 +230,7 @@ impl Views {
     ) -> Copies {
         let is_usable = |copy: &ViewCopy| {
             let is_same = copy.version == view.version && copy.sql == view.sql;
-            is_same && !copy.progress.borrow().needs_rebuild
+            is_same && !copy.needs_rebuild()
         };
         if let Some(unusable) = copies.next.take_if(|next| !is_usable(next)) {
             let has_failed = unusable.progress.borrow().needs_rebuild;
@@ -263,7 +267,7 @@ impl Views {
         let definition = match ViewDefinition::parse(&sql) {
             Ok(definition) => Arc::new(definition),
             Err(error) => {
-                // The metadata leader has checked it, perhaps with another version of SQLite.
+                // The node that deployed the file has checked it, perhaps with another version of SQLite.
                 tracing::error!(%error, path = %path.display(), "a view can't be built");
                 return None;
             }
@@ -293,11 +297,21 @@ impl Views {
             path,
             definition,
             queries,
+            query_slots: QueryPool::view_slots(),
+            damage: OnceLock::new(),
             progress,
             applied,
             task,
             is_stopped,
         }))
+    }
+
+    /// Checks the content of a view's file before it is deployed.
+    ///
+    /// # Errors
+    /// If the file is invalid, or needs too much time or memory.
+    pub async fn check(&self, text: String) -> Result<(), ViewError> {
+        self.queries.check(text).await
     }
 
     /// Stops all copies.
@@ -343,13 +357,21 @@ impl Views {
     ) -> Result<Vec<u8>, ViewError> {
         let (sql, parameters) = copy.statement(query)?;
         if !after.is_empty() {
-            if copy.progress.borrow().needs_rebuild {
+            if copy.needs_rebuild() {
                 return Err(ViewError::Unavailable("the view is being built again".into()));
             }
             let types = copy.definition.handlers.keys().cloned().collect();
             self.latest_events.wait(&copy.applied, &types, after, deadline).await?;
         }
-        self.queries.run(&QueryRequest::new(&copy.path, sql, parameters)).await.map(Vec::from)
+        let request = QueryRequest::new(&copy.path, sql, parameters);
+        let response = self.queries.query(request, &copy.query_slots).await;
+        if let Err(QueryError::Damaged(reason)) = &response
+            && copy.damage.set(reason.clone()).is_ok()
+        {
+            tracing::warn!(reason, path = %copy.path.display(), "a query can't read its copy of a view");
+            self.changed.notify_one();
+        }
+        Ok(response?.into())
     }
 
     /// What the copy that answers queries has applied. The channel closes if another copy replaces it.
@@ -391,6 +413,7 @@ impl Copies {
         let next = self.next.as_ref().filter(|_| self.serving.is_some());
         let next_problem = next.and_then(|next| next.progress.borrow().problem.clone());
         let next_problem = next_problem.map(|problem| format!("the new version: {problem}"));
+        let damage = copy.damage.get().map(|reason| format!("the copy is damaged: {reason}"));
         let state = if self.serving.is_some() { ViewState::Ready } else { ViewState::Building };
         Some(ViewStatus {
             name: name.clone(),
@@ -400,12 +423,25 @@ impl Copies {
             queries: copy.definition.queries.iter().map(query_pattern).collect(),
             events: progress.events,
             failed_entities: progress.failed_entities,
-            problem: next_problem.or(progress.problem),
+            source_events: self.next.as_ref().unwrap_or(copy).source_events(),
+            problem: next_problem.or(damage).or(progress.problem),
         })
     }
 }
 
 impl ViewCopy {
+    fn needs_rebuild(&self) -> bool {
+        self.progress.borrow().needs_rebuild || self.damage.get().is_some()
+    }
+
+    /// The events that the copy applies, each as `TYPE/EVENT`.
+    fn source_events(&self) -> Vec<String> {
+        let events = self.definition.handlers.iter().flat_map(|(entity_type, events)| {
+            events.keys().map(move |event| format!("{entity_type}/{event}"))
+        });
+        events.collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
     /// The statement of a query, and the values of its parameters.
     fn statement(
         &self,
@@ -470,7 +506,7 @@ impl CopyTask {
                 }
             }
         };
-        // Without an end: the owner replaces the copy.
+        // Never returns. Dropping the `ViewCopy` aborts this task.
         tokio::join!(notify, follow);
     }
 

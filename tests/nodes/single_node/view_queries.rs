@@ -1,7 +1,8 @@
-//! Queries of views run in child processes, which limit their time and memory.
+//! Queries of views, and the checks of their files, run in child processes that limit their time and memory.
 
 use std::time::Duration;
 
+use futures::{StreamExt as _, stream::FuturesUnordered};
 use http::Method;
 use serde_json::json;
 use stead_model::topic;
@@ -12,7 +13,7 @@ use stead_tests::{
     recorder,
 };
 
-use super::fixture::{FEW_PARTITIONS, Fixture, problem};
+use super::fixture::{FEW_PARTITIONS, Fixture, assert_detail, problem};
 
 const NOTES: &str = "
     create virtual table notes using fts5(text);
@@ -89,6 +90,68 @@ async fn hostile_query_gets_limited_memory() {
     let refused = stead(&node, &["sql", "notes", &sql]).await;
     assert!(refused.stderr.contains("more than 64 MiB of memory"), "{refused:?}");
     assert!(finds_rare_word(&node).await);
+}
+
+/// The slow queries of one view took all slots of the node.
+#[tokio::test(flavor = "multi_thread")]
+async fn hostile_searches_block_no_other_view() {
+    let fixture = Fixture::new();
+    let node = start_with_notes(&fixture).await;
+    node.deploy_view("other", NOTES).await;
+    let other_search = "/views/other/search?words=rare";
+    node.wait_until("the view is built", async || node.get(other_search).await.status == 200).await;
+    let mut searches: FuturesUnordered<_> = (0..12).map(|_| node.get(SLOW_SEARCH)).collect();
+    // Frozen searches keep their slots, and leave the processors to other tests.
+    let freeze_searches = async {
+        loop {
+            let is_busy = |child: &Process| child.processor_time >= Duration::from_millis(50);
+            node.children()
+                .into_iter()
+                .filter(is_busy)
+                .for_each(|child| process::signal(child.pid, "STOP"));
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::select! {
+        first = searches.next() => drop(problem(&first.expect("a response"), 429, "too-many-queries")),
+        () = freeze_searches => {}
+    }
+    assert_eq!(node.get(other_search).await.status, 200);
+    // Dropping the searches closes their connections, which stops their processes.
+    drop(searches);
+    node.wait_until("the view answers again", async || finds_rare_word(&node).await).await;
+}
+
+/// Checking such files took the memory of the node's views, or a core for minutes.
+#[tokio::test(flavor = "multi_thread")]
+async fn hostile_file_is_checked_within_limits() {
+    let fixture = Fixture::new();
+    let node = fixture.start(&[FEW_PARTITIONS]).await;
+    let doubled: String =
+        (0..40).map(|n| format!(", t{} as (select a + a as a from t{n})", n + 1)).collect();
+    let large = format!(
+        "{NOTES}\n-- query: large\nwith t0 as (select text as a from notes){doubled} select a from t40"
+    );
+    let count = "with recursive n(i) as (select 1 union all select i + 1 from n limit 100000) select max(i) from n";
+    let tables: String = (0..1_500).map(|n| format!("create table t{n} as {count};")).collect();
+    for (sql, expected) in [(large, "too much memory"), (tables + NOTES, "longer than 5 s")] {
+        let response = node.client.send(Method::PUT, node.admin, "/views/notes", &[], sql).await;
+        assert_detail(&problem(&response.expect("a response"), 422, "view-refused"), expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deployment_warns_of_unknown_events() {
+    let fixture = Fixture::new();
+    let node = start_with_notes(&fixture).await;
+    let file = fixture.path().join("typos.sql");
+    let sql = NOTES.replace("notes/published", "notes/published, notes/publish, note/published");
+    std::fs::write(&file, sql).expect("written");
+    let deployed = stead(&node, &["deploy", file.to_str().expect("a text")]).await;
+    let warnings: Vec<_> = deployed.stderr.lines().filter(|line| line.contains("reads")).collect();
+    assert_eq!((deployed.exit, warnings.len()), (0, 2), "{deployed:?}");
+    assert!(warnings[0].contains("note is not deployed"), "{deployed:?}");
+    assert!(warnings[1].contains("notes/publish,"), "{deployed:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use stead_api::ViewError;
 use stead_journal::StoredEvent;
 use stead_model::{Event, SequenceNumber, ViewName};
-use stead_node::run_blocking;
 use stead_views::{DeployedView, DeployedViews};
 
 use super::{
@@ -23,7 +22,7 @@ const FORMAT: u8 = 1;
 /// A change of a view.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ViewChange {
-    /// Create a view, or replace it with a new version.
+    /// Create a view, or replace it with a new version. The sender has checked the file.
     Deploy { name: ViewName, sql: Arc<str> },
     /// Delete a view.
     Delete { name: ViewName },
@@ -91,11 +90,6 @@ impl ViewChanges {
     /// # Errors
     /// Why the change is refused, or that its outcome is unknown.
     pub async fn make(&self, change: ViewChange) -> Result<Option<SequenceNumber>, ViewError> {
-        if let ViewChange::Deploy { sql, .. } = &change {
-            let sql = Arc::clone(sql);
-            let checked = run_blocking(move || stead_views::check(&sql)).await;
-            checked.map_err(|error| ViewError::Unavailable(error.to_string()))??;
-        }
         let changes = self.clone();
         let append = |metadata| async move { changes.append(&metadata, &change).await };
         self.log.change(append).await?

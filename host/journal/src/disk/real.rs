@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_file_without_names_is_freed_before_the_deadline() {
+    fn only_unlinked_file_is_truncated_before_the_deadline() {
         let directory = tempfile::tempdir().expect("a directory");
         let disk = RealDisk::open(directory.path()).expect("opened");
         let file = disk.create("segment").expect("created");

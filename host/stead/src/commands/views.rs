@@ -113,11 +113,29 @@ pub async fn deploy(file: &Path, session: &Session) -> Result<(), CliError> {
     if let Some(problem) = &status.problem {
         screen.warning(escape_controls(problem));
     }
+    warn_of_unknown_events(&status, session).await;
     if let Some(query) = status.queries.first() {
         let ingress = session.ingress_url().await;
         screen.line(format_args!("try: curl '{ingress}/views/{name}/{query}'"))?;
     }
     Ok(())
+}
+
+/// An unknown event is usually mistyped. It is no error: its type may be deployed later, or an earlier version has recorded it.
+async fn warn_of_unknown_events(status: &ViewStatus, session: &Session) {
+    let Ok(types) = session.deployed_types().await else { return };
+    for (entity_type, event) in status.source_events.iter().filter_map(|text| text.split_once('/'))
+    {
+        let deployed =
+            types.iter().find(|known| known.manifest.entity_type.as_str() == entity_type);
+        let warning = match deployed.map(|deployed| &deployed.description.events) {
+            Some(events) if events.iter().any(|known| known.name == event) => continue,
+            Some(_) => format!("`stead ls {entity_type}` lists no such event"),
+            None => format!("the type {entity_type} is not deployed"),
+        };
+        let warning = format!("the view reads {entity_type}/{event}, but {warning}");
+        session.screen.warning(escape_controls(&warning));
+    }
 }
 
 async fn wait_until_built(

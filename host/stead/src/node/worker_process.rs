@@ -15,13 +15,15 @@ const RUNNING_BINARY: &str = "/proc/self/exe";
 
 /// Does the work of a child process. Returns `None` if the arguments name no hidden subcommand.
 pub fn run() -> Option<ExitCode> {
-    match std::env::args_os().nth(1)?.to_str()? {
-        COMPILE_WORKER => {
-            Some(stead_node::compile_worker_main(std::io::stdin(), std::io::stdout()))
-        }
-        QUERY_WORKER => Some(stead_cluster::query_worker_main()),
-        _ => None,
-    }
+    let subcommand = std::env::args_os().nth(1)?.into_string().ok()?;
+    let main: fn() -> ExitCode = match subcommand.as_str() {
+        COMPILE_WORKER => || stead_node::compile_worker_main(std::io::stdin(), std::io::stdout()),
+        QUERY_WORKER => stead_cluster::query_worker_main,
+        _ => return None,
+    };
+    // Otherwise `ps` and `top` would show the name `exe`.
+    let _ = std::fs::write("/proc/self/comm", subcommand);
+    Some(main())
 }
 
 /// The command for a process that compiles a component.

@@ -7,12 +7,13 @@ mod queries;
 mod support;
 
 use std::{
-    path::Path,
+    os::unix::fs::FileExt as _,
+    path::{Path, PathBuf},
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
-use stead_api::ViewError;
+use stead_api::{ViewError, ViewState};
 use stead_views::PlantedBug;
 use support::{Feeds, Node};
 
@@ -165,6 +166,85 @@ async fn damaged_database_is_built_again() {
     }
     let node = Node::start(directory.path(), &feeds, 1, SUMS);
     node.wait_for(TOTALS, r#"[{"total":5,"count":1}]"#).await;
+}
+
+/// Applying events never read the damaged pages, so queries failed for ever while the view counted as ready.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_that_only_queries_find_is_repaired() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let feeds = Feeds::new();
+    let sql = format!("create table fixed as select zeroblob(500000) as data;{SUMS}");
+    let node = Node::start(directory.path(), &feeds, 1, &sql);
+    node.wait_for_status(|status| status.state == ViewState::Ready).await;
+    let path = database_path(directory.path());
+    let connection = rusqlite::Connection::open(&path).expect("a database");
+    connection.query_row("pragma wal_checkpoint(truncate)", [], |_| Ok(())).expect("a checkpoint");
+    // Closing the file would release the locks of the view's connection, so it stays open.
+    let file = std::fs::File::options().write(true).open(&path).expect("a file");
+    file.write_all_at(&[7; 100_000], 200_000).expect("writable");
+    let query = "select length(hex(data)) as a from fixed";
+    let failed = node.query(query).await;
+    assert!(
+        matches!(&failed, Err(ViewError::Unavailable(why)) if why.contains("damaged")),
+        "{failed:?}"
+    );
+    node.wait_for(query, r#"[{"a":1000000}]"#).await;
+}
+
+/// The database of a view that has one copy.
+fn database_path(directory: &Path) -> PathBuf {
+    let files = std::fs::read_dir(directory.join("v")).expect("a directory");
+    let mut paths = files.map(|file| file.expect("a file").path());
+    paths.find(|path| path.extension().is_some_and(|end| end == "sqlite")).expect("a database")
+}
+
+/// While queries overlapped, the WAL grew by all that the view wrote.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn overlapping_queries_leave_the_wal_bounded() {
+    const BLOBS: &str = "
+        create table blobs (id primary key, data);
+        -- on: account/paid
+        insert or replace into blobs values (1, randomblob(1000000));";
+    let directory = tempfile::tempdir().expect("a directory");
+    let feeds = Feeds::new();
+    let node = Node::start(directory.path(), &feeds, 1, BLOBS);
+    node.wait_for_status(|status| status.state == ViewState::Ready).await;
+    let path = database_path(directory.path());
+    let begin_read = || {
+        let reader = rusqlite::Connection::open(&path).expect("a database");
+        reader.execute_batch("begin; select count(*) from stead_view").expect("a snapshot");
+        reader
+    };
+    let (mut reader, mut wal_bytes_max) = (begin_read(), 0);
+    for count in 1..=40 {
+        pay(&feeds, 1, 1);
+        let begin = Instant::now();
+        while node.views.status()[0].events < count {
+            assert!(begin.elapsed() < Duration::from_secs(30), "event {count} is not applied");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            // The next query begins before the previous one ends.
+            drop(std::mem::replace(&mut reader, begin_read()));
+        }
+        let wal = std::fs::metadata(path.with_extension("sqlite-wal")).expect("a WAL");
+        wal_bytes_max = wal_bytes_max.max(wal.len());
+    }
+    assert!(wal_bytes_max < 20 << 20, "{wal_bytes_max}");
+}
+
+/// With `or fail`, SQLite keeps the rows that the statement has changed before it failed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_event_leaves_no_rows() {
+    const PAIRS: &str = "
+        create table amounts (amount check (amount < 10));
+        -- on: account/paid
+        insert or fail into amounts values (:amount), (2 * :amount);";
+    let directory = tempfile::tempdir().expect("a directory");
+    let feeds = Feeds::new();
+    pay(&feeds, 1, 1);
+    pay(&feeds, 1, 7);
+    let node = Node::start(directory.path(), &feeds, 1, PAIRS);
+    node.wait_for_status(|status| status.failed_entities == 1).await;
+    node.wait_for("select sum(amount) as a from amounts", r#"[{"a":3}]"#).await;
 }
 
 /// The events before the failed one count, and so do those of all other entities.

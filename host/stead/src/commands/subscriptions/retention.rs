@@ -3,21 +3,12 @@
 use stead_api::DeployedType;
 use stead_model::DeployedSubscription;
 
-use crate::{client::Request, client_flags::Session};
-
-#[derive(serde::Deserialize)]
-struct TypeList {
-    types: Vec<DeployedType>,
-}
+use crate::client_flags::Session;
 
 /// Prints a warning for each selected subscription whose source drops events. The command has succeeded already, so
 /// nothing is printed if the types can't be listed.
 pub async fn warn(session: &Session, is_selected: impl Fn(&DeployedSubscription) -> bool) {
-    let action = "listing types";
-    let response = session.admin.send(action, Request::get("/types")).await;
-    let Ok(TypeList { types }) = response.and_then(|response| response.json(action)) else {
-        return;
-    };
+    let Ok(types) = session.deployed_types().await else { return };
     for DeployedSubscription { id, source, .. } in
         types.iter().flat_map(DeployedType::deployed_subscriptions).filter(is_selected)
     {
