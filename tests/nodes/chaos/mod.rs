@@ -7,6 +7,7 @@
 //! By default nine faults are injected, which takes about a minute. Variables:
 //! - `STEAD_CHAOS_MINUTES=60` injects all kinds of faults in random order for an hour.
 //! - `STEAD_CHAOS_FAULTS=Isolate,Kill` selects the kinds.
+//! - `STEAD_CHAOS_EVENTS=120` sets the events in each command of a meter. With so many, subscriptions fall behind.
 //! - `STEAD_SEED` repeats the random choices of a run.
 //! - `STEAD_CHAOS_DIRECTORY` is the parent directory for data and logs.
 

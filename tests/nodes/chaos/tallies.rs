@@ -14,13 +14,15 @@ use std::{
 use serde_json::{Value, json};
 use stead_guest_builder::guest;
 use stead_model::{Random, topic};
-use stead_tests::{client::Client, cluster::Cluster, node::Node, node_api::FEED_START};
+use stead_tests::{
+    client::Client, cluster::Cluster, environment, node::Node, node_api::FEED_START,
+};
 use tokio::task::JoinHandle;
 
 const KEYS: u64 = 50;
 const METERS: u64 = 20;
 const CALLERS: u64 = 4;
-/// The events of one command.
+/// The events of one command, unless `STEAD_CHAOS_EVENTS` is set.
 const EVENTS: u64 = 25;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -110,6 +112,7 @@ async fn record(
     is_stopping: Arc<AtomicBool>,
 ) -> Counts {
     let (client, mut counts) = (Client::new(REQUEST_TIMEOUT), Counts::new());
+    let events = environment::number("STEAD_CHAOS_EVENTS", EVENTS);
     for nth in 0_u64.. {
         if is_stopping.load(Ordering::Relaxed) {
             break;
@@ -118,7 +121,7 @@ async fn record(
         let path = format!("/entities/meter/{}/record-many", random.below(METERS));
         let request_id = format!("tallies-{number}-{nth}");
         let headers = [("idempotency-key", request_id.as_str())];
-        let body = json!({"serial": key, "times": EVENTS});
+        let body = json!({"serial": key, "times": events});
         loop {
             let ingress = *random.choose(&ingresses).expect("a node");
             let response = client.post(ingress, &path, &headers, &body).await;
@@ -127,7 +130,7 @@ async fn record(
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        *counts.entry(key).or_default() += EVENTS;
+        *counts.entry(key).or_default() += events;
         tokio::time::sleep(pause).await;
     }
     counts
