@@ -23,10 +23,10 @@ const SMALL_PAGE_EVENTS_MAX: u64 = 100;
 const TRANSACTION_PAGES_MAX: usize = 16;
 /// How long a partition may have no events until it is asked again.
 const WAIT_MS: u64 = 10_000;
-/// How long a transaction waits for pages of further partitions, and a reader for further events. Without these
-/// delays, a view would cost much more processor time under load.
-const TRANSACTION_DELAY: Duration = Duration::from_millis(5);
-const READ_DELAY: Duration = Duration::from_millis(10);
+/// How long a transaction waits for pages of further partitions, and a reader for further events. Longer delays
+/// save processor time under load, and add to the lag.
+const TRANSACTION_DELAY: Duration = Duration::from_millis(1);
+const READ_DELAY: Duration = Duration::from_millis(5);
 /// The delay after an error. It doubles each time.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
