@@ -264,14 +264,14 @@ impl Run {
                 self.add_violation(violation);
             }
         }
-        if let Some(tallies) = self.tallies.take() {
-            for difference in tallies.finish(&self.cluster, PARTITIONS).await {
-                self.add_violation(difference);
-            }
-        }
         if let Some(view) = self.rebuilt_view.take() {
             for violation in view.finish().await {
                 self.add_violation(violation);
+            }
+        }
+        if let Some(tallies) = self.tallies.take() {
+            for difference in tallies.finish(&self.cluster, PARTITIONS).await {
+                self.add_violation(difference);
             }
         }
         if let Some(readers) = self.feed_readers.take() {

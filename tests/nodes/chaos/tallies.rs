@@ -26,8 +26,9 @@ const CALLERS: u64 = 4;
 const EVENTS: u64 = 25;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How long the counts may stay the same while events are missing.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long each count may take to include all events, after the callers have stopped.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 const VIEW: &str = "create table tallies (tally text primary key, count integer not null);
 -- on: meter/recorded
@@ -84,7 +85,7 @@ impl Tallies {
             }
         }
         let total: u64 = acknowledged.values().sum();
-        println!("{total} events of meters were counted by key");
+        println!("{total} events of meters were acknowledged");
         let mut differences = Vec::new();
         let counted = async || Some(journal_counts(cluster.node(0), partitions).await);
         differences.extend(compare("the journal", &acknowledged, counted).await);
@@ -142,17 +143,19 @@ async fn compare(
     expected: &Counts,
     counted: impl AsyncFn() -> Option<Counts>,
 ) -> Option<String> {
-    let (mut deadline, mut highest) = (Instant::now() + CATCH_UP_TIMEOUT, 0);
+    let (start, mut next_report) = (Instant::now(), PROGRESS_INTERVAL);
     loop {
-        let found = counted().await;
-        if found.as_ref() == Some(expected) {
+        let (found, elapsed) = (counted().await, start.elapsed());
+        let is_equal = found.as_ref() == Some(expected);
+        if is_equal || elapsed >= next_report {
+            let total: u64 = found.iter().flat_map(Counts::values).sum();
+            println!("{what} has {total} events after {elapsed:.0?}");
+            next_report = elapsed + PROGRESS_INTERVAL;
+        }
+        if is_equal {
             return None;
         }
-        let total: u64 = found.iter().flat_map(Counts::values).sum();
-        if total > highest && total < expected.values().sum() {
-            (deadline, highest) = (Instant::now() + CATCH_UP_TIMEOUT, total);
-        }
-        if Instant::now() >= deadline {
+        if elapsed >= CATCH_UP_TIMEOUT {
             return Some(format!("{what} has {found:?}, not {expected:?}"));
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
