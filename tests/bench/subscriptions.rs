@@ -19,14 +19,20 @@ use crate::{
 
 /// The pause before the lag is measured. A virtual machine can stall in the seconds after the reference node is killed.
 const PAUSE_BEFORE_LOAD: Duration = Duration::from_secs(10);
+const ONE_ENTITY: [&str; 6] = ["--clients", "32", "--entities", "1", "--warmup", "500ms"];
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The rate of events to one subscriber, the lag at half load, and what subscriptions cost commands.
 pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     let node = Node::start(&directory.join("sent"), &[]).await;
     deploy_recorder(&node).await;
-    let (highest_rate, throughput) = rate(&node, directory, extent).await;
-    let mut figures = vec![throughput, lag(&node, extent, highest_rate).await];
+    subscribe(&node, "copy", "recorded").await;
+    let reference = Node::start(&directory.join("reference"), &[]).await;
+    deploy_recorder(&reference).await;
+    let (highest_rate, of_many) = rate(&node, &reference, extent, "events", &LOAD).await;
+    let (_, of_one) = rate(&node, &reference, extent, "events of one entity", &ONE_ENTITY).await;
+    drop(reference);
+    let mut figures = vec![of_many, of_one, lag(&node, extent, highest_rate).await];
     drop(node);
     let deploy =
         async |node: &Node, nth: usize| subscribe(node, &format!("copy-{nth}"), "other").await;
@@ -44,15 +50,18 @@ async fn subscribe(node: &Node, subscriber: &str, event: &str) {
 }
 
 /// The events that a subscriber has handled per second, beside the rate of commands on another node.
-async fn rate(node: &Node, directory: &Path, extent: Extent) -> (f64, Figure) {
-    let reference = Node::start(&directory.join("reference"), &[]).await;
-    deploy_recorder(&reference).await;
-    subscribe(node, "copy", "recorded").await;
+async fn rate(
+    node: &Node,
+    reference: &Node,
+    extent: Extent,
+    what: &str,
+    load: &[&str],
+) -> (f64, Figure) {
     let seconds = format!("{}s", extent.slice_s);
-    let arguments = [&LOAD[..], &["--duration", &seconds]].concat();
+    let arguments = [load, &["--duration", &seconds]].concat();
     let (mut handled, mut commands, mut ratios) = (vec![], vec![], vec![]);
     for _ in 0..extent.slices {
-        let rate = number(&record(&reference, &arguments).await, "/bench/per-second");
+        let rate = number(&record(reference, &arguments).await, "/bench/per-second");
         let (start, before) = (Instant::now(), node.status().await.events);
         record(node, &arguments).await;
         wait_until_sent(node).await;
@@ -64,7 +73,7 @@ async fn rate(node: &Node, directory: &Path, extent: Extent) -> (f64, Figure) {
         ratios.push(per_second / rate);
     }
     let figure = Figure::new(
-        "events recorded, and handled by a subscriber",
+        format!("{what} recorded, and handled by a subscriber"),
         format!("{:.0} a second: {:.2} × ({})", median(&handled), median(&ratios), range(&ratios)),
     )
     .reference(format!("commands without a subscriber, {:.0} a second", median(&commands)));
