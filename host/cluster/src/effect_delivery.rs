@@ -6,7 +6,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use futures::FutureExt;
 use stead_api::{CallError, CommandReply};
 use stead_egress::{AttemptError, Egress};
-use stead_model::{Command, EntityType, Message, Rejection, SubscriptionId};
+use stead_model::{Command, EntityType, Message, Rejection, RequestId, SubscriptionId};
 use stead_node::{
     ActorGuests, Delivery, GroupDelivery, HttpDelivery, Partitions, SendError, SendResult,
     TypeCatalog,
@@ -54,9 +54,10 @@ impl EffectDelivery {
             };
             let (sender, partitions) = (self.clone(), partitions.clone());
             in_progress.spawn(async move {
-                let (address, request_id) = delivery.id();
+                let (address, mut request_id) = delivery.id();
                 // The partition waits for the result, whatever happens.
-                let result = AssertUnwindSafe(sender.send(&delivery)).catch_unwind().await;
+                let sent = sender.send(&delivery, &mut request_id);
+                let result = AssertUnwindSafe(sent).catch_unwind().await;
                 let result = result.unwrap_or_else(|_| {
                     Some(Err(SendError::Other("the send task panicked".into())))
                 });
@@ -66,11 +67,16 @@ impl EffectDelivery {
         }
     }
 
-    /// `None` if another delivery of the same effect will have the result.
-    async fn send(&self, delivery: &Delivery) -> Option<SentResult> {
+    /// `None` if another delivery of the same effect will have the result. For several messages, sets `id` to that of the
+    /// last one that was handled.
+    async fn send(&self, delivery: &Delivery, id: &mut RequestId) -> Option<SentResult> {
         match delivery {
             Delivery::Command(command) => {
                 Some(self.pause.run_unpaused(std::pin::pin!(self.send_command(command))).await)
+            }
+            Delivery::Messages(commands) => {
+                let sent = std::pin::pin!(self.send_messages(commands, id));
+                Some(self.pause.run_unpaused(sent).await)
             }
             Delivery::Http(delivery) => Some(self.send_http(delivery).await),
             Delivery::GroupEvent(delivery) => self.offer(delivery).await,
@@ -95,6 +101,18 @@ impl EffectDelivery {
         // The router would wait for the type to be deployed.
         self.check_type(&command.address.entity_type)?;
         result_of(self.router.command(command, Instant::now() + DELIVERY_TIMEOUT).await)
+    }
+
+    async fn send_messages(
+        &self,
+        commands: &[Command],
+        last_handled: &mut RequestId,
+    ) -> SentResult {
+        if let Some(first) = commands.first() {
+            self.check_type(&first.address.entity_type)?;
+        }
+        let reply = self.router.messages(commands, Instant::now() + DELIVERY_TIMEOUT).await;
+        result_of(reply.inspect(|reply| last_handled.clone_from(&reply.request)))
     }
 
     async fn send_http(&self, delivery: &HttpDelivery) -> SentResult {
@@ -146,8 +164,6 @@ fn result_of(reply: Result<CommandReply, CallError>) -> SentResult {
 
 #[cfg(test)]
 mod tests {
-    use stead_model::RequestId;
-
     use super::*;
 
     /// The next leader sends an HTTP request again, and the second response differs from the first. The

@@ -34,6 +34,25 @@ impl<G: ActorGuests> EntityServer<G> {
         self.partitions.command(command, deadline).await
     }
 
+    /// Handles pipelined messages. Returns the reply to the last one that was handled, or the error of the first.
+    pub async fn messages(
+        &self,
+        commands: Vec<Command>,
+        deadline: Instant,
+    ) -> Result<CommandReply, CallError> {
+        // The calls are first polled in order, which is when they enter the partition's queue.
+        let calls = commands.into_iter().map(|command| self.command(command, deadline));
+        let results = futures::future::join_all(calls).await;
+        // The router counts crashes, whichever message may have caused them.
+        if results.contains(&Err(CallError::EngineCrashed)) {
+            return Err(CallError::EngineCrashed);
+        }
+        let mut results = results.into_iter();
+        let first =
+            results.next().ok_or_else(|| CallError::unavailable("there is no message"))??;
+        Ok(results.map_while(Result::ok).last().unwrap_or(first))
+    }
+
     pub async fn query(&self, query: Query, deadline: Instant) -> Result<Vec<u8>, CallError> {
         self.check_can_commit(&query.address)?;
         self.partitions.query(query, deadline).await

@@ -132,6 +132,24 @@ impl Router {
         self.route(partition, deadline, request, extract, outcome_unknown).await
     }
 
+    /// Sends pipelined messages to their entity. Returns the reply to the last one that was handled.
+    ///
+    /// # Errors
+    /// The error of the first message.
+    pub async fn messages(
+        &self,
+        commands: &[Command],
+        deadline: Instant,
+    ) -> Result<CommandReply, CallError> {
+        let first =
+            commands.first().ok_or_else(|| CallError::unavailable("there is no message"))?;
+        let partition = self.count.partition_of(&first.address);
+        let request = |_| Request::Messages(commands.to_vec());
+        let outcome_unknown =
+            |reason| CallError::OutcomeUnknown { request: first.request_id.clone(), reason };
+        self.route(partition, deadline, request, expect_response!(Command), outcome_unknown).await
+    }
+
     /// Sends a query.
     ///
     /// # Errors

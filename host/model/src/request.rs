@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{Address, EffectId, EntryId, Principal, RequestId, TraceContext};
+use crate::{Address, EffectId, EntryId, MessageId, Principal, RequestId, TraceContext};
 
 /// A request to one entity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +63,9 @@ pub struct Command {
     /// For a message: all effects of its stream in log entries before this one are completed, so
     /// their replies aren't needed any more.
     pub completed_before: EntryId,
+    /// For a pipelined message: it is refused unless the entity has accepted this message. Boxed to keep other
+    /// commands small.
+    pub previous_message: Option<Box<MessageId>>,
     /// Who sent it.
     pub sender: Sender,
     /// The trace to which it belongs. `None` if it starts one.

@@ -9,6 +9,9 @@ use stead_model::{
 pub enum Delivery {
     /// A command to an entity: a message, the response to a request, or the command of a timer.
     Command(Box<Command>),
+    /// Two or more consecutive messages from one entity to another. The result is that of the last one that was
+    /// handled, and has its id.
+    Messages(Vec<Command>),
     /// A request to a service outside the cluster.
     Http(Box<HttpDelivery>),
     /// An event of an entity, which is offered to a consumer group.
@@ -40,11 +43,18 @@ pub struct GroupDelivery {
 }
 
 impl Delivery {
-    /// The entity and the id that the result must have.
+    /// The entity and the id that the result must have. For several messages, those of the first.
+    ///
+    /// # Panics
+    /// If [`Self::Messages`] is empty.
     #[must_use]
     pub fn id(&self) -> (Address, RequestId) {
         match self {
             Self::Command(command) => (command.address.clone(), command.request_id.clone()),
+            Self::Messages(commands) => {
+                let first = commands.first().expect("two or more messages");
+                (first.address.clone(), first.request_id.clone())
+            }
             Self::Http(delivery) => (delivery.from.clone(), RequestId::Message(delivery.id)),
             Self::GroupEvent(delivery) => (delivery.from.clone(), RequestId::Message(delivery.id)),
         }

@@ -10,8 +10,8 @@
 //! up to which log entry its stream is completed. The receiver deletes the replies before, and ignores
 //! commands from before, which can only be late copies.
 //!
-//! **Order.** The messages from one entity to another are sent one after the other. Other messages
-//! don't wait for them.
+//! **Order.** The messages from one entity to another are handled in order. Other messages don't wait for them.
+//! Consecutive messages are [sent together](pipelining) if nobody needs their replies.
 //!
 //! **HTTP requests** to services outside the cluster are sent in the same way: the requests of an entity
 //! to one host in order, until there is a response or the time for retries is over. A service may get a
@@ -27,6 +27,7 @@
 //! each other. Effects that don't fit in memory are read from the store later.
 
 mod backlog;
+mod pipelining;
 mod quotas;
 #[cfg(test)]
 mod tests;
@@ -189,7 +190,7 @@ pub struct Outbox {
     pub quotas: Quotas,
     planted_bug: Option<PlantedBug>,
     messages: BTreeMap<EffectId, PendingRequest>,
-    /// The messages from one entity to one receiver, oldest first. Only the first is sent.
+    /// The messages from one entity to one receiver, oldest first. Only the first is ever due.
     pairs: HashMap<(Address, Receiver), VecDeque<EffectId>>,
     /// When messages are sent next, without those that are being sent or wait for others.
     due: BTreeSet<(TimestampMs, EffectId)>,
@@ -342,11 +343,16 @@ impl Outbox {
                 queue.waiting.push_back(id);
                 continue;
             }
-            queue.sending += 1;
-            deliveries.extend(self.start(id));
+            // One pair leaves space for others, in case its receiver is slow.
+            let count_max = (sending_max - queue.sending) / 2;
+            let ids = self.sendable_with(id, count_max);
+            self.queues.entry(queue_id.clone()).or_default().sending += ids.len();
+            deliveries.extend(self.start_together(&ids));
             if self.planted_bug == Some(PlantedBug::EffectsCompletedEarly) {
-                self.finish_sending(&queue_id, now);
-                self.complete(id, None, None, now);
+                for id in ids {
+                    self.finish_sending(&queue_id, now);
+                    self.complete(id, None, None, now);
+                }
             }
         }
         deliveries
@@ -392,6 +398,22 @@ impl Outbox {
         } else if queue.sending == 0 {
             self.queues.remove(queue_id);
         }
+    }
+
+    /// Starts one request, or several consecutive messages of a pair.
+    fn start_together(&mut self, ids: &[EffectId]) -> Option<Delivery> {
+        if let [id] = ids {
+            return self.start(*id);
+        }
+        let stream = MessageStream { partition: self.partition, is_response: false };
+        let (mut commands, mut previous_message) = (Vec::new(), None);
+        for id in ids {
+            if let Some(Delivery::Command(command)) = self.start(*id) {
+                commands.push(Command { previous_message, ..*command });
+                previous_message = Some(Box::new(MessageId { stream, effect: *id }));
+            }
+        }
+        Some(Delivery::Messages(commands))
     }
 
     fn start(&mut self, id: EffectId) -> Option<Delivery> {
@@ -467,6 +489,7 @@ impl Outbox {
             // A former leader may have sent it, too.
             is_first_attempt: false,
             completed_before,
+            previous_message: None,
             sender,
             trace: Some(trace),
             is_deferred: false,
@@ -475,21 +498,38 @@ impl Outbox {
         })))
     }
 
-    /// Takes the encoded result of a request, or why there is none.
+    /// Takes the encoded result of a request, or why there is none. Of messages that were sent together, `id` is the last
+    /// one that was handled, or the first if none was.
     pub fn finish(&mut self, id: MessageId, result: Result<Vec<u8>, SendError>, now: TimestampMs) {
         self.set_now(now);
         let Some(queue_id) = self.queue_id(id.effect) else { return };
-        let Some(pending) = self.messages.get_mut(&id.effect) else { return };
+        let Some(pending) = self.messages.get(&id.effect) else { return };
         // The result may be that of a command from an earlier term.
         if !pending.is_sending || pending.response.is_some() != id.stream.is_response {
             return;
         }
-        pending.is_sending = false;
-        self.finish_sending(&queue_id, now);
+        let (sent, is_event) = (self.sent_with(id.effect), pending.subscription.is_some());
+        // So is the failure of a message that isn't the first.
+        if result.is_err() && sent.first() != Some(&id.effect) {
+            return;
+        }
+        for id in &sent {
+            self.messages.entry(*id).and_modify(|pending| pending.is_sending = false);
+            self.finish_sending(&queue_id, now);
+        }
+        for accepted in sent.iter().take_while(|sent| **sent != id.effect) {
+            self.complete(*accepted, None, None, now);
+        }
+        // Completing the previous message has made this one due.
+        self.due.remove(&(now, id.effect));
         let malformed = || SendError::Receiver("the result is malformed".into());
         let decode = |reply: Vec<u8>| Message::decode_result(&reply).ok_or_else(malformed);
         match result.and_then(decode) {
             Ok(result) => self.take_result(id.effect, &result, now),
+            // Any of the messages may be the cause. Later events are parked behind the first one anyway.
+            Err(error @ SendError::LeadersCrashed(_)) if !is_event => {
+                sent.iter().for_each(|id| self.send_failed(*id, error.clone(), now));
+            }
             Err(error) => self.send_failed(id.effect, error, now),
         }
     }

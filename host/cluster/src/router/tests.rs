@@ -93,6 +93,7 @@ fn command() -> Command {
         request_id: RequestId::Generated(7),
         is_first_attempt: true,
         completed_before: EntryId::default(),
+        previous_message: None,
         sender: Sender::Client,
         trace: None,
         is_deferred: false,

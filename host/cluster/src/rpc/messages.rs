@@ -32,6 +32,8 @@ pub enum Request {
     // To the leader of an entity's partition:
     /// Handle a command.
     Command(Command),
+    /// Handle consecutive messages from one entity to another. The response is to the last one that was handled.
+    Messages(Vec<Command>),
     /// Answer a query.
     Query(Query),
     /// Return events of an entity.
@@ -128,6 +130,7 @@ pub enum Request {
 /// The response to a request of the corresponding kind.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Response {
+    /// To `Command` and `Messages`.
     Command(Result<CommandReply, CallError>),
     Query(Result<Vec<u8>, CallError>),
     Events(Result<EventPage, CallError>),

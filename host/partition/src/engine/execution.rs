@@ -52,6 +52,11 @@ impl<G: Guests, C> Engine<G, C> {
             return Some(envelope);
         }
         let envelope = self.respond_from_record(envelope, cx)?;
+        if self.would_overtake(&envelope.request, cx) {
+            let reason = "the entity has not accepted the previous message".into();
+            cx.respond(envelope.caller, Response::Unavailable(reason));
+            return None;
+        }
         let _active_call = match self.start_call(key, cx) {
             Ok(active_call) => active_call,
             Err(StartCallError::Busy) => {
@@ -160,6 +165,28 @@ impl<G: Guests, C> Engine<G, C> {
         };
         cx.respond(envelope.caller, response);
         None
+    }
+
+    /// Whether a request is a pipelined message whose previous message is not known to be accepted.
+    fn would_overtake<S: StoreReader>(
+        &self,
+        request: &EntityRequest,
+        cx: &EngineContext<'_, G, S, C>,
+    ) -> bool {
+        let EntityRequest::Command(Command { address, previous_message: Some(id), .. }) = request
+        else {
+            return false;
+        };
+        let previous = RequestId::Message(**id);
+        let is_accepted = |reply: &[u8]| matches!(Message::decode_result(reply), Some(Ok(_)));
+        let was_accepted = match self.batches.recent(address, &previous) {
+            Some(recent) => is_accepted(&recent.reply),
+            None => {
+                let stored = cx.store.reply(address, &previous).ok().flatten();
+                stored.is_some_and(|stored| is_accepted(&stored.reply))
+            }
+        };
+        !was_accepted && !self.config.has_bug(PlantedBug::PreviousMessageIgnored)
     }
 
     fn is_recorded<S: StoreReader>(

@@ -55,8 +55,9 @@ fn id(command: &Command) -> MessageId {
 /// The commands that are sent now.
 fn commands(outbox: &mut Outbox, now: TimestampMs) -> Vec<Command> {
     let deliveries = outbox.start_sending(now).into_iter();
-    let commands = deliveries.map(|delivery| match delivery {
-        Delivery::Command(command) => *command,
+    let commands = deliveries.flat_map(|delivery| match delivery {
+        Delivery::Command(command) => vec![*command],
+        Delivery::Messages(commands) => commands,
         _ => panic!("a command"),
     });
     commands.collect()
@@ -72,23 +73,74 @@ fn replied() -> Result<Vec<u8>, SendError> {
     Ok(Message::encode_result(&Ok(b"7".to_vec())))
 }
 
+fn bodies(sent: &[(String, MessageId)]) -> Vec<&str> {
+    sent.iter().map(|(body, _)| body.as_str()).collect()
+}
+
 #[test]
 fn messages_between_two_entities_are_sent_in_order() {
     let mut outbox = outbox(LIMITS);
-    for (index, to) in [(1, "b"), (2, "b"), (3, "c"), (4, "b")] {
+    outbox.add(effect(1, "a", "b", None));
+    let first = send(&mut outbox, NOW);
+    for (index, to) in [(2, "b"), (3, "c"), (4, "b")] {
         outbox.add(effect(index, "a", to, None));
     }
-    let sent = send(&mut outbox, NOW);
-    assert_eq!(sent.iter().map(|(body, _)| body.as_str()).collect::<Vec<_>>(), ["1", "3"]);
-    assert_eq!(send(&mut outbox, NOW), []);
-    outbox.finish(sent[0].1, replied(), NOW);
+    assert_eq!(bodies(&send(&mut outbox, NOW)), ["3"]);
+    outbox.finish(first[0].1, replied(), NOW);
     let next = send(&mut outbox, NOW);
-    assert_eq!(next[0].0, "2");
+    assert_eq!(bodies(&next), ["2", "4"]);
     outbox.finish(next[0].1, Err(SendError::Other("no leader".into())), NOW);
     assert_eq!(send(&mut outbox, NOW), [], "a failed message is delayed, and the next one waits");
-    assert_eq!(send(&mut outbox, NOW.plus_ms(RETRY_DELAY_MIN_MS)), next);
+    assert_eq!(bodies(&send(&mut outbox, NOW.plus_ms(RETRY_DELAY_MIN_MS))), ["2"]);
     outbox.finish(next[0].1, replied(), NOW);
-    assert_eq!(send(&mut outbox, NOW.plus_ms(RETRY_DELAY_MIN_MS))[0].0, "4");
+    assert_eq!(bodies(&send(&mut outbox, NOW.plus_ms(RETRY_DELAY_MIN_MS))), ["4"]);
+}
+
+/// Each message waited for the commit of the previous one. So subscribers fell further and further behind a busy entity.
+#[test]
+fn consecutive_messages_are_sent_together() {
+    let mut outbox = outbox(LIMITS);
+    (1..=4).for_each(|index| outbox.add(effect(index, "a", "b", None)));
+    outbox.add(effect(5, "a", "b", Some("done")));
+    let [Delivery::Messages(sent)] = &outbox.start_sending(NOW)[..] else { panic!("one delivery") };
+    let previous: Vec<_> =
+        sent.iter().map(|command| command.previous_message.as_deref().copied()).collect();
+    assert_eq!(previous, [None, Some(id(&sent[0])), Some(id(&sent[1])), Some(id(&sent[2]))]);
+    // A late result of an earlier term.
+    outbox.finish(id(&sent[2]), Err(SendError::Other("no leader".into())), NOW);
+    assert_eq!(send(&mut outbox, NOW.plus_ms(RETRY_DELAY_MAX_MS)), []);
+    let later = NOW.plus_ms(RETRY_DELAY_MAX_MS);
+    outbox.finish(id(&sent[1]), replied(), later);
+    assert_eq!(outbox.take_unrecorded().len(), 2);
+    let rest = send(&mut outbox, later);
+    assert_eq!(bodies(&rest), ["3", "4"]);
+    outbox.finish(rest[1].1, replied(), later);
+    assert_eq!(bodies(&send(&mut outbox, later)), ["5"], "its reply is needed");
+}
+
+#[test]
+fn busy_pair_leaves_space_for_others() {
+    let mut outbox = outbox(OutboxLimits { effects_max: 1_000, ..LIMITS });
+    (1..=200).for_each(|index| outbox.add(effect(index, "a", "b", None)));
+    assert_eq!(send(&mut outbox, NOW).len(), SENDING_MAX / 2);
+    outbox.add(effect(201, "a", "c", None));
+    assert_eq!(bodies(&send(&mut outbox, NOW)), ["201"]);
+}
+
+#[test]
+fn only_the_rejected_one_of_pipelined_events_becomes_a_dead_letter() {
+    let mut outbox = outbox(LIMITS);
+    for index in 1..=3 {
+        let subscription = Some("thing/others".into());
+        outbox.add(PendingEffect { subscription, ..effect(index, "a", "b", None) });
+    }
+    let sent = send(&mut outbox, NOW);
+    let rejection = Rejection { status: 400, code: "c".into(), message: "m".into(), details: None };
+    outbox.finish(sent[1].1, Ok(Message::encode_result(&Err(rejection))), NOW);
+    let completed = outbox.take_unrecorded();
+    assert!(completed.iter().map(|effect| effect.dead_letter.is_some()).eq([false, true]));
+    outbox.recorded(&completed, LogIndex(100));
+    assert_eq!((send(&mut outbox, NOW), outbox.len()), (vec![], 0), "the store parks the third");
 }
 
 #[test]
@@ -223,13 +275,20 @@ fn message_to_a_failing_receiver_becomes_a_dead_letter() {
 }
 
 #[test]
-fn message_that_may_have_crashed_leaders_becomes_a_dead_letter() {
+fn messages_that_may_have_crashed_leaders_become_dead_letters() {
     let mut outbox = outbox(LIMITS);
-    outbox.add(effect(1, "a", "b", None));
-    let message = send(&mut outbox, NOW);
-    outbox.finish(message[0].1, Err(SendError::LeadersCrashed("1, 2".into())), NOW);
-    let [letter] = outbox.take_unrecorded().try_into().expect("one effect");
-    assert_eq!(letter.dead_letter.map(|letter| letter.reason), Some("1, 2".into()));
+    (1..=2).for_each(|index| outbox.add(effect(index, "a", "b", None)));
+    let sent = send(&mut outbox, NOW);
+    outbox.add(effect(3, "a", "b", None));
+    outbox.finish(sent[0].1, Err(SendError::LeadersCrashed("1, 2".into())), NOW);
+    let letters = outbox.take_unrecorded();
+    let reasons = letters.iter().map(|letter| Some(&*letter.dead_letter.as_ref()?.reason));
+    assert!(reasons.eq([Some("1, 2"); 2]));
+    for letter in letters {
+        assert_eq!(send(&mut outbox, NOW), []);
+        outbox.recorded(&[letter], LogIndex(100));
+    }
+    assert_eq!(bodies(&send(&mut outbox, NOW)), ["3"]);
 }
 
 #[test]
@@ -355,7 +414,7 @@ fn http_request_is_repeated_for_the_given_time() {
         for now in (0..20_000).step_by(100).map(|ms| NOW.plus_ms(ms)) {
             for delivery in outbox.start_sending(now) {
                 match delivery {
-                    Delivery::GroupEvent(event) => panic!("{event:?}"),
+                    Delivery::GroupEvent(_) | Delivery::Messages(_) => panic!("{delivery:?}"),
                     Delivery::Http(delivery) => {
                         attempts += 1;
                         let error = SendError::Receiver("refused".into());
@@ -422,7 +481,7 @@ fn stalled_events_leave_the_outbox_to_entities() {
     store.effects.borrow_mut().extend((1..=40).map(event).chain([effect(41, "a", "b", None)]));
     outbox.read_later(LogIndex(41));
     outbox.load(&store, LogIndex(41)).expect("readable");
-    assert!(send(&mut outbox, NOW).iter().map(|(body, _)| body).eq(["1", "41"]));
+    assert_eq!(bodies(&send(&mut outbox, NOW)).last(), Some(&"41"));
     assert!(!outbox.quotas.refuses_commands_to(&address("a")));
     assert!(outbox.has_space_for(&"thing/others".into()));
 }

@@ -1,6 +1,6 @@
 use stead_model::{
-    EffectId, EntryId, FeedPosition, LogIndex, Sender, SpanId, TimestampMs, TraceContext,
-    TypeVersion,
+    EffectId, EntryId, FeedPosition, LogIndex, MessageId, MessageStream, Sender, SpanId,
+    TimestampMs, TraceContext, TypeVersion,
 };
 use stead_node::TypeChange;
 
@@ -15,24 +15,29 @@ fn requests() -> Vec<Request> {
     let entity_type = || "a".parse().expect("a type");
     let (partition, node) = (PartitionId(300), NodeId(7));
     let ack_id = "7-3-512-0".parse().expect("an ack id");
-    vec![
-        Request::Command(Command {
-            address: address(),
-            name: "add".into(),
-            body: Bytes::from_static(&[9, 8]),
-            request_id: RequestId::Generated(300),
-            is_first_attempt: true,
-            completed_before: EntryId::default(),
-            sender: Sender::Entity("cart/2".parse().expect("an address")),
-            trace: Some(TraceContext {
-                trace_id: TraceId(1 << 100),
-                parent: Some(SpanId(300)),
-                is_sampled: true,
-            }),
-            is_deferred: true,
-            is_event: false,
-            principal: None,
+    let command = Command {
+        address: address(),
+        name: "add".into(),
+        body: Bytes::from_static(&[9, 8]),
+        request_id: RequestId::Generated(300),
+        is_first_attempt: true,
+        completed_before: EntryId::default(),
+        previous_message: None,
+        sender: Sender::Entity("cart/2".parse().expect("an address")),
+        trace: Some(TraceContext {
+            trace_id: TraceId(1 << 100),
+            parent: Some(SpanId(300)),
+            is_sampled: true,
         }),
+        is_deferred: true,
+        is_event: false,
+        principal: None,
+    };
+    let stream = MessageStream { partition, is_response: false };
+    let previous_message = Some(Box::new(MessageId { stream, effect: EffectId::default() }));
+    vec![
+        Request::Command(command.clone()),
+        Request::Messages(vec![Command { previous_message, ..command }]),
         Request::Query(Query {
             address: address(),
             name: "n".into(),
@@ -225,6 +230,7 @@ fn manifest_survives_the_encoding() {
 fn damaged_messages_are_errors() {
     assert!(decode_request(&[]).is_err());
     assert!(decode_request(&[0, 200, 1]).is_err(), "there is no such kind");
-    assert!(decode_request(&[0, 16, 0]).is_err(), "one byte too many");
+    let request = encode_request(&Request::Commits, Duration::ZERO);
+    assert!(decode_request(&[&request[..], &[0]].concat()).is_err(), "one byte too many");
     assert!(decode_request(&[0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f]).is_err());
 }

@@ -57,6 +57,24 @@ pub fn small_replays() -> EngineConfig {
     EngineConfig { replay_events_max: 7, replays_max: 2, ..EngineConfig::default() }
 }
 
+/// A client's command, which may have been sent before.
+pub fn command(request_id: RequestId, id: &str, name: &str, body: &str) -> Command {
+    Command {
+        address: address(id),
+        name: name.into(),
+        body: Bytes::copy_from_slice(body.as_bytes()),
+        request_id,
+        is_first_attempt: false,
+        completed_before: EntryId::default(),
+        previous_message: None,
+        sender: Sender::Client,
+        trace: None,
+        is_deferred: false,
+        is_event: false,
+        principal: None,
+    }
+}
+
 pub fn address(id: &str) -> Address {
     format!("thing/{id}").parse().expect("an address")
 }
@@ -208,19 +226,8 @@ impl Harness {
         name: &str,
         body: &str,
     ) -> Caller {
-        self.request(EntityRequest::Command(Command {
-            address: address(id),
-            name: name.into(),
-            body: Bytes::copy_from_slice(body.as_bytes()),
-            request_id,
-            is_first_attempt,
-            completed_before: EntryId::default(),
-            sender: Sender::Client,
-            trace: None,
-            is_deferred: false,
-            is_event: false,
-            principal: None,
-        }))
+        let command = Command { is_first_attempt, ..command(request_id, id, name, body) };
+        self.request(EntityRequest::Command(command))
     }
 
     pub fn query(&mut self, id: &str) -> Caller {

@@ -9,6 +9,7 @@ mod deployments;
 mod eviction;
 mod guest_faults;
 mod looping_guests;
+mod pipelining;
 mod request_ids;
 mod simulation;
 mod snapshots;
