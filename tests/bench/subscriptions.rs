@@ -29,10 +29,11 @@ pub async fn measure(directory: &Path, extent: Extent) -> Vec<Figure> {
     subscribe(&node, "copy", "recorded").await;
     let reference = Node::start(&directory.join("reference"), &[]).await;
     deploy_recorder(&reference).await;
-    let (highest_rate, of_many) = rate(&node, &reference, extent, "events", &LOAD).await;
-    let (_, of_one) = rate(&node, &reference, extent, "events of one entity", &ONE_ENTITY).await;
+    let (highest_rate, many_entities) = rate(&node, &reference, extent, "events", &LOAD).await;
+    let (_, one_entity) =
+        rate(&node, &reference, extent, "events of one entity", &ONE_ENTITY).await;
     drop(reference);
-    let mut figures = vec![of_many, of_one, lag(&node, extent, highest_rate).await];
+    let mut figures = vec![many_entities, one_entity, lag(&node, extent, highest_rate).await];
     drop(node);
     let deploy =
         async |node: &Node, nth: usize| subscribe(node, &format!("copy-{nth}"), "other").await;
@@ -54,7 +55,7 @@ async fn rate(
     node: &Node,
     reference: &Node,
     extent: Extent,
-    what: &str,
+    label: &str,
     load: &[&str],
 ) -> (f64, Figure) {
     let seconds = format!("{}s", extent.slice_s);
@@ -73,7 +74,7 @@ async fn rate(
         ratios.push(per_second / rate);
     }
     let figure = Figure::new(
-        format!("{what} recorded, and handled by a subscriber"),
+        format!("{label} recorded, and handled by a subscriber"),
         format!("{:.0} a second: {:.2} × ({})", median(&handled), median(&ratios), range(&ratios)),
     )
     .reference(format!("commands without a subscriber, {:.0} a second", median(&commands)));

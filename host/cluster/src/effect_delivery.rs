@@ -6,7 +6,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use futures::FutureExt;
 use stead_api::{CallError, CommandReply};
 use stead_egress::{AttemptError, Egress};
-use stead_model::{Command, EntityType, Message, Rejection, RequestId, SubscriptionId};
+use stead_model::{Command, EntityType, Message, Rejection, SubscriptionId};
 use stead_node::{
     ActorGuests, Delivery, GroupDelivery, HttpDelivery, Partitions, SendError, SendResult,
     TypeCatalog,
@@ -54,33 +54,32 @@ impl EffectDelivery {
             };
             let (sender, partitions) = (self.clone(), partitions.clone());
             in_progress.spawn(async move {
-                let (address, mut request_id) = delivery.id();
+                let (address, request_id) = delivery.id();
                 // The partition waits for the result, whatever happens.
-                let sent = sender.send(&delivery, &mut request_id);
-                let result = AssertUnwindSafe(sent).catch_unwind().await;
+                let result = AssertUnwindSafe(sender.send(&delivery)).catch_unwind().await;
                 let result = result.unwrap_or_else(|_| {
-                    Some(Err(SendError::Other("the send task panicked".into())))
+                    Some((0, Err(SendError::Other("the send task panicked".into()))))
                 });
-                let Some(result) = result else { return };
-                partitions.finish_send(SendResult { address, request_id, result });
+                let Some((index, result)) = result else { return };
+                partitions.finish_send(SendResult { address, request_id, index, result });
             });
         }
     }
 
-    /// `None` if another delivery of the same effect will have the result. For several messages, sets `id` to that of the
-    /// last one that was handled.
-    async fn send(&self, delivery: &Delivery, id: &mut RequestId) -> Option<SentResult> {
-        match delivery {
+    /// Returns the index and the result of [`SendResult`]. `None` if another delivery of the same effect will have the
+    /// result.
+    async fn send(&self, delivery: &Delivery) -> Option<(usize, SentResult)> {
+        Some(match delivery {
             Delivery::Command(command) => {
-                Some(self.pause.run_unpaused(std::pin::pin!(self.send_command(command))).await)
+                (0, self.pause.run_unpaused(std::pin::pin!(self.send_command(command))).await)
             }
-            Delivery::Messages(commands) => {
-                let sent = std::pin::pin!(self.send_messages(commands, id));
-                Some(self.pause.run_unpaused(sent).await)
+            // Boxed, because the tasks of all other deliveries would be as large as this future.
+            Delivery::PipelinedMessages { first, following } => {
+                self.pause.run_unpaused(Box::pin(self.send_pipelined(first, following))).await
             }
-            Delivery::Http(delivery) => Some(self.send_http(delivery).await),
-            Delivery::GroupEvent(delivery) => self.offer(delivery).await,
-        }
+            Delivery::Http(delivery) => (0, self.send_http(delivery).await),
+            Delivery::GroupEvent(delivery) => (0, self.offer(delivery).await?),
+        })
     }
 
     async fn offer(&self, delivery: &GroupDelivery) -> Option<SentResult> {
@@ -103,16 +102,13 @@ impl EffectDelivery {
         result_of(self.router.command(command, Instant::now() + DELIVERY_TIMEOUT).await)
     }
 
-    async fn send_messages(
-        &self,
-        commands: &[Command],
-        last_handled: &mut RequestId,
-    ) -> SentResult {
-        if let Some(first) = commands.first() {
-            self.check_type(&first.address.entity_type)?;
+    async fn send_pipelined(&self, first: &Command, following: &[Command]) -> (usize, SentResult) {
+        if let Err(error) = self.check_type(&first.address.entity_type) {
+            return (0, Err(error));
         }
-        let reply = self.router.messages(commands, Instant::now() + DELIVERY_TIMEOUT).await;
-        result_of(reply.inspect(|reply| last_handled.clone_from(&reply.request)))
+        let deadline = Instant::now() + DELIVERY_TIMEOUT;
+        let (index, reply) = self.router.pipelined_messages(first, following, deadline).await;
+        (index, result_of(reply))
     }
 
     async fn send_http(&self, delivery: &HttpDelivery) -> SentResult {
@@ -164,6 +160,8 @@ fn result_of(reply: Result<CommandReply, CallError>) -> SentResult {
 
 #[cfg(test)]
 mod tests {
+    use stead_model::RequestId;
+
     use super::*;
 
     /// The next leader sends an HTTP request again, and the second response differs from the first. The

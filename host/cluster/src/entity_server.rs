@@ -34,16 +34,16 @@ impl<G: ActorGuests> EntityServer<G> {
         self.partitions.command(command, deadline).await
     }
 
-    /// Handles pipelined messages. Returns the reply to the last one that was handled, or the error of the first.
-    pub async fn messages(
+    /// Returns the reply to the last message that the entity has accepted or rejected, or else the error of the first.
+    pub async fn pipelined_messages(
         &self,
         commands: Vec<Command>,
         deadline: Instant,
     ) -> Result<CommandReply, CallError> {
-        // The calls are first polled in order, which is when they enter the partition's queue.
+        // `join_all` starts the calls in order, so they enter the partition's queue in order.
         let calls = commands.into_iter().map(|command| self.command(command, deadline));
         let results = futures::future::join_all(calls).await;
-        // The router counts crashes, whichever message may have caused them.
+        // Report a crash during any of the messages, so that the router counts it.
         if results.contains(&Err(CallError::EngineCrashed)) {
             return Err(CallError::EngineCrashed);
         }

@@ -30,6 +30,7 @@ use crate::{
 };
 
 mod crashes;
+mod pipelining;
 
 /// How long a request waits for a leader. A failover takes about a second, so after this time
 /// the partition has probably lost its quorum.
@@ -89,6 +90,14 @@ enum Attempt<T> {
     OutcomeUnknown(CallError),
 }
 
+/// What the earlier attempts of a request mean for the next one.
+#[derive(Clone, Default)]
+struct EarlierAttempts {
+    /// The error of the last attempt that may have been executed.
+    unknown: Option<CallError>,
+    crashes: Crashes,
+}
+
 impl Router {
     /// Creates a router.
     #[must_use]
@@ -116,8 +125,17 @@ impl Router {
     ///
     /// # Errors
     /// See [`CallError`].
-    pub async fn command(
+    pub fn command(
         &self,
+        command: &Command,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<CommandReply, CallError>> {
+        self.command_after(EarlierAttempts::default(), command, deadline)
+    }
+
+    async fn command_after(
+        &self,
+        earlier: EarlierAttempts,
         command: &Command,
         deadline: Instant,
     ) -> Result<CommandReply, CallError> {
@@ -129,25 +147,7 @@ impl Router {
         let outcome_unknown =
             |reason| CallError::OutcomeUnknown { request: command.request_id.clone(), reason };
         let extract = expect_response!(Command);
-        self.route(partition, deadline, request, extract, outcome_unknown).await
-    }
-
-    /// Sends pipelined messages to their entity. Returns the reply to the last one that was handled.
-    ///
-    /// # Errors
-    /// The error of the first message.
-    pub async fn messages(
-        &self,
-        commands: &[Command],
-        deadline: Instant,
-    ) -> Result<CommandReply, CallError> {
-        let first =
-            commands.first().ok_or_else(|| CallError::unavailable("there is no message"))?;
-        let partition = self.count.partition_of(&first.address);
-        let request = |_| Request::Messages(commands.to_vec());
-        let outcome_unknown =
-            |reason| CallError::OutcomeUnknown { request: first.request_id.clone(), reason };
-        self.route(partition, deadline, request, expect_response!(Command), outcome_unknown).await
+        self.route(partition, deadline, earlier, request, extract, outcome_unknown).await
     }
 
     /// Sends a query.
@@ -158,7 +158,8 @@ impl Router {
         let partition = self.count.partition_of(&query.address);
         let request = |_| Request::Query(query.clone());
         let extract = expect_response!(Query);
-        self.route(partition, deadline, request, extract, unavailable).await
+        self.route(partition, deadline, EarlierAttempts::default(), request, extract, unavailable)
+            .await
     }
 
     /// Sends a request that reads something of an entity, or can be repeated.
@@ -174,7 +175,8 @@ impl Router {
         let (partition, deadline) =
             (self.count.partition_of(address), Instant::now() + READ_TIMEOUT);
         let request = |_| request.clone();
-        self.route(partition, deadline, request, extract, unavailable).await
+        self.route(partition, deadline, EarlierAttempts::default(), request, extract, unavailable)
+            .await
     }
 
     /// Reads events of a partition from its leader.
@@ -184,7 +186,15 @@ impl Router {
     pub async fn feed(&self, query: &FeedQuery) -> Result<Option<FeedPage>, CallError> {
         let deadline = Instant::now() + READ_TIMEOUT;
         let request = |_| Request::Feed(query.clone());
-        self.route(query.partition, deadline, request, expect_response!(Feed), unavailable).await
+        self.route(
+            query.partition,
+            deadline,
+            EarlierAttempts::default(),
+            request,
+            expect_response!(Feed),
+            unavailable,
+        )
+        .await
     }
 
     /// Lists the commands that belong to one of the traces, ordered by time.
@@ -294,12 +304,12 @@ impl Router {
         &self,
         partition: PartitionId,
         deadline: Instant,
+        earlier: EarlierAttempts,
         request: impl Fn(bool) -> Request,
         extract: impl Fn(Response) -> Option<Result<T, CallError>>,
         outcome_unknown: impl Fn(String) -> CallError,
     ) -> Result<T, CallError> {
-        let mut unknown = None;
-        let mut crashes = Crashes::default();
+        let EarlierAttempts { mut unknown, mut crashes } = earlier;
         let mut delay = RETRY_DELAY_MIN;
         let leader_timeout =
             if self.leaders.has_other_candidates() { LEADER_TIMEOUT } else { Duration::ZERO };

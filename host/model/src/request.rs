@@ -63,8 +63,8 @@ pub struct Command {
     /// For a message: all effects of its stream in log entries before this one are completed, so
     /// their replies aren't needed any more.
     pub completed_before: EntryId,
-    /// For a pipelined message: it is refused unless the entity has accepted this message. Boxed to keep other
-    /// commands small.
+    /// The predecessor of a pipelined message. The entity refuses this command unless it has accepted the predecessor.
+    /// Boxed to keep other commands small.
     pub previous_message: Option<Box<MessageId>>,
     /// Who sent it.
     pub sender: Sender,

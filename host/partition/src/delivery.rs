@@ -9,9 +9,13 @@ use stead_model::{
 pub enum Delivery {
     /// A command to an entity: a message, the response to a request, or the command of a timer.
     Command(Box<Command>),
-    /// Two or more consecutive messages from one entity to another. The result is that of the last one that was
-    /// handled, and has its id.
-    Messages(Vec<Command>),
+    /// Consecutive messages from one entity to another.
+    PipelinedMessages {
+        /// The first message, which identifies the delivery.
+        first: Box<Command>,
+        /// The later messages. Each names its predecessor.
+        following: Vec<Command>,
+    },
     /// A request to a service outside the cluster.
     Http(Box<HttpDelivery>),
     /// An event of an entity, which is offered to a consumer group.
@@ -43,17 +47,12 @@ pub struct GroupDelivery {
 }
 
 impl Delivery {
-    /// The entity and the id that the result must have. For several messages, those of the first.
-    ///
-    /// # Panics
-    /// If [`Self::Messages`] is empty.
+    /// The entity and the id that the result must have.
     #[must_use]
     pub fn id(&self) -> (Address, RequestId) {
         match self {
-            Self::Command(command) => (command.address.clone(), command.request_id.clone()),
-            Self::Messages(commands) => {
-                let first = commands.first().expect("two or more messages");
-                (first.address.clone(), first.request_id.clone())
+            Self::Command(command) | Self::PipelinedMessages { first: command, .. } => {
+                (command.address.clone(), command.request_id.clone())
             }
             Self::Http(delivery) => (delivery.from.clone(), RequestId::Message(delivery.id)),
             Self::GroupEvent(delivery) => (delivery.from.clone(), RequestId::Message(delivery.id)),

@@ -131,6 +131,10 @@ struct PendingRequest {
     /// The response that returns to the sender, once there is one.
     response: Option<bytes::Bytes>,
     is_sending: bool,
+    /// How many later messages are being sent with this one.
+    pipelined: usize,
+    /// Whether the receiver has rejected the previous message.
+    follows_rejection: bool,
     /// When this leader first sent the request.
     first_sent: Option<TimestampMs>,
     /// Failed attempts since the last success.
@@ -178,6 +182,8 @@ enum SendQueueId {
 struct SendQueue {
     /// How many are being sent.
     sending: usize,
+    /// How many later messages are being sent with them. The same limit applies.
+    pipelined: usize,
     /// The messages and responses that wait until fewer are being sent.
     waiting: VecDeque<EffectId>,
 }
@@ -190,7 +196,8 @@ pub struct Outbox {
     pub quotas: Quotas,
     planted_bug: Option<PlantedBug>,
     messages: BTreeMap<EffectId, PendingRequest>,
-    /// The messages from one entity to one receiver, oldest first. Only the first is ever due.
+    /// The messages from one entity to one receiver, oldest first. Only the first is in `due`; later messages may be
+    /// sent with it.
     pairs: HashMap<(Address, Receiver), VecDeque<EffectId>>,
     /// When messages are sent next, without those that are being sent or wait for others.
     due: BTreeSet<(TimestampMs, EffectId)>,
@@ -305,6 +312,8 @@ impl Outbox {
             request,
             response: None,
             is_sending: false,
+            pipelined: 0,
+            follows_rejection: false,
             first_sent: None,
             failures: 0,
             receiver_failures: 0,
@@ -343,16 +352,15 @@ impl Outbox {
                 queue.waiting.push_back(id);
                 continue;
             }
-            // One pair leaves space for others, in case its receiver is slow.
-            let count_max = (sending_max - queue.sending) / 2;
-            let ids = self.sendable_with(id, count_max);
-            self.queues.entry(queue_id.clone()).or_default().sending += ids.len();
-            deliveries.extend(self.start_together(&ids));
+            queue.sending += 1;
+            // A pair takes half of what is free, so that other pairs can pipeline their messages, too.
+            let count_max = (sending_max - queue.pipelined) / 2;
+            let following = self.following_to_send(id, count_max);
+            self.queues.entry(queue_id.clone()).or_default().pipelined += following.len();
+            deliveries.extend(self.start(id, &following));
             if self.planted_bug == Some(PlantedBug::EffectsCompletedEarly) {
-                for id in ids {
-                    self.finish_sending(&queue_id, now);
-                    self.complete(id, None, None, now);
-                }
+                self.finish_sending(&queue_id, following.len(), now);
+                self.complete(id, None, None, now);
             }
         }
         deliveries
@@ -390,9 +398,10 @@ impl Outbox {
     }
 
     /// A request of a queue has a result, so another one may be sent.
-    fn finish_sending(&mut self, queue_id: &SendQueueId, now: TimestampMs) {
+    fn finish_sending(&mut self, queue_id: &SendQueueId, pipelined: usize, now: TimestampMs) {
         let Some(queue) = self.queues.get_mut(queue_id) else { return };
         queue.sending -= 1;
+        queue.pipelined -= pipelined;
         if let Some(next) = queue.waiting.pop_front() {
             self.due.insert((now, next));
         } else if queue.sending == 0 {
@@ -400,26 +409,27 @@ impl Outbox {
         }
     }
 
-    /// Starts one request, or several consecutive messages of a pair.
-    fn start_together(&mut self, ids: &[EffectId]) -> Option<Delivery> {
-        if let [id] = ids {
-            return self.start(*id);
-        }
+    /// Starts a request, and the messages that are pipelined behind it.
+    fn start(&mut self, id: EffectId, following: &[EffectId]) -> Option<Delivery> {
+        let pending = self.messages.get_mut(&id)?;
+        (pending.is_sending, pending.pipelined) = (true, following.len());
+        pending.first_sent.get_or_insert(self.now);
+        let first = match self.delivery(id)? {
+            Delivery::Command(first) if !following.is_empty() => first,
+            single => return Some(single),
+        };
         let stream = MessageStream { partition: self.partition, is_response: false };
-        let (mut commands, mut previous_message) = (Vec::new(), None);
-        for id in ids {
-            if let Some(Delivery::Command(command)) = self.start(*id) {
-                commands.push(Command { previous_message, ..*command });
-                previous_message = Some(Box::new(MessageId { stream, effect: *id }));
-            }
-        }
-        Some(Delivery::Messages(commands))
+        let predecessors = std::iter::once(&id).chain(following);
+        let following = following.iter().zip(predecessors).map_while(|(id, predecessor)| {
+            let Delivery::Command(command) = self.delivery(*id)? else { return None };
+            let previous_message = Some(Box::new(MessageId { stream, effect: *predecessor }));
+            Some(Command { previous_message, ..*command })
+        });
+        Some(Delivery::PipelinedMessages { first, following: following.collect() })
     }
 
-    fn start(&mut self, id: EffectId) -> Option<Delivery> {
-        let pending = self.messages.get_mut(&id)?;
-        pending.is_sending = true;
-        pending.first_sent.get_or_insert(self.now);
+    fn delivery(&self, id: EffectId) -> Option<Delivery> {
+        let pending = self.messages.get(&id)?;
         let is_response = pending.response.is_some();
         let stream = MessageStream { partition: self.partition, is_response };
         let message_id = MessageId { stream, effect: id };
@@ -498,39 +508,46 @@ impl Outbox {
         })))
     }
 
-    /// Takes the encoded result of a request, or why there is none. Of messages that were sent together, `id` is the last
-    /// one that was handled, or the first if none was.
-    pub fn finish(&mut self, id: MessageId, result: Result<Vec<u8>, SendError>, now: TimestampMs) {
+    /// Takes the encoded result of a request, or why there is none. If messages were pipelined behind the request, `index`
+    /// says whose result it is. The messages before that one are completed.
+    pub fn finish(
+        &mut self,
+        id: MessageId,
+        index: usize,
+        result: Result<Vec<u8>, SendError>,
+        now: TimestampMs,
+    ) {
         self.set_now(now);
         let Some(queue_id) = self.queue_id(id.effect) else { return };
-        let Some(pending) = self.messages.get(&id.effect) else { return };
+        let Some(pending) = self.messages.get_mut(&id.effect) else { return };
         // The result may be that of a command from an earlier term.
-        if !pending.is_sending || pending.response.is_some() != id.stream.is_response {
+        if !pending.is_sending
+            || pending.response.is_some() != id.stream.is_response
+            || index > pending.pipelined
+        {
             return;
         }
-        let (sent, is_event) = (self.sent_with(id.effect), pending.subscription.is_some());
-        // So is the failure of a message that isn't the first.
-        if result.is_err() && sent.first() != Some(&id.effect) {
-            return;
+        pending.is_sending = false;
+        let pipelined = pending.pipelined;
+        self.finish_sending(&queue_id, pipelined, now);
+        let mut id = id.effect;
+        for _ in 0..index {
+            let Some((next, _)) = self.following(id).next() else { return };
+            self.complete(std::mem::replace(&mut id, next), None, None, now);
+            // Completing a message makes the next one due, but that one was sent already.
+            self.due.remove(&(now, next));
         }
-        for id in &sent {
-            self.messages.entry(*id).and_modify(|pending| pending.is_sending = false);
-            self.finish_sending(&queue_id, now);
-        }
-        for accepted in sent.iter().take_while(|sent| **sent != id.effect) {
-            self.complete(*accepted, None, None, now);
-        }
-        // Completing the previous message has made this one due.
-        self.due.remove(&(now, id.effect));
         let malformed = || SendError::Receiver("the result is malformed".into());
         let decode = |reply: Vec<u8>| Message::decode_result(&reply).ok_or_else(malformed);
         match result.and_then(decode) {
-            Ok(result) => self.take_result(id.effect, &result, now),
-            // Any of the messages may be the cause. Later events are parked behind the first one anyway.
-            Err(error @ SendError::LeadersCrashed(_)) if !is_event => {
-                sent.iter().for_each(|id| self.send_failed(*id, error.clone(), now));
+            Ok(result) => {
+                let next = result.is_err().then(|| self.following(id).next()).flatten();
+                if let Some(next) = next.map(|(next, _)| next) {
+                    self.messages.entry(next).and_modify(|next| next.follows_rejection = true);
+                }
+                self.take_result(id, &result, now);
             }
-            Err(error) => self.send_failed(id.effect, error, now),
+            Err(error) => self.send_failed(id, error, now),
         }
     }
 

@@ -38,7 +38,7 @@ impl Crash {
 }
 
 /// The crashes during one request.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Crashes {
     leaders: Vec<NodeId>,
     includes_engine: bool,

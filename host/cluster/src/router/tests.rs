@@ -5,7 +5,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use stead_model::{EntryId, Rejection, RequestId, Sender, SequenceNumber};
+use stead_model::{EntryId, Message, MessageResult, Rejection, RequestId, Sender, SequenceNumber};
 
 use super::*;
 use crate::rpc::{
@@ -72,8 +72,13 @@ impl RpcTransport for Shared {
         _deadline: Instant,
     ) -> BoxFuture<'static, Result<Bytes, RpcError>> {
         let (request, _) = decode_request(&request).expect("a request");
-        let Request::Command(command) = request else { panic!("only commands are sent") };
-        self.0.attempts.lock().unwrap_or_else(PoisonError::into_inner).push((to, command));
+        let commands = match request {
+            Request::Command(command) => vec![command],
+            Request::PipelinedMessages(commands) => commands,
+            _ => panic!("only commands are sent"),
+        };
+        let attempts = commands.into_iter().map(|command| (to, command));
+        self.0.attempts.lock().unwrap_or_else(PoisonError::into_inner).extend(attempts);
         let result = self.0.results.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
         let result = result.expect("no further attempt");
         Box::pin(std::future::ready(result.map(|response| encode_response(&response))))
@@ -309,4 +314,50 @@ async fn request_is_retried_after_one_crash() {
             cluster.attempts().last().map(|(_, command)| command.is_first_attempt);
         assert_eq!(is_first_attempt, Some(false), "the outcome of the first attempt is unknown");
     }
+}
+
+/// Sends three pipelined events. Returns the router's result, and the number of each event that was sent.
+async fn send_pipelined(
+    results: impl IntoIterator<Item = Result<Response, RpcError>>,
+) -> (usize, Result<CommandReply, CallError>, Vec<u8>) {
+    let cluster = FakeCluster::new(Some(2), results);
+    let [first, following @ ..] = [0, 1, 2].map(|number| Command {
+        request_id: RequestId::Generated(number.into()),
+        body: vec![number].into(),
+        is_event: true,
+        ..command()
+    });
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let (index, result) = router(&cluster).pipelined_messages(&first, &following, deadline).await;
+    (index, result, cluster.attempts().iter().map(|(_, command)| command.body[0]).collect())
+}
+
+fn handled(number: u128, result: &MessageResult) -> Result<Response, RpcError> {
+    let (request, body) = (RequestId::Generated(number), Message::encode_result(result));
+    Ok(Response::Command(Ok(CommandReply { request, body, ..reply() })))
+}
+
+#[tokio::test(start_paused = true)]
+async fn pipeline_returns_its_last_handled_message() {
+    let (index, result, sent) = send_pipelined([handled(1, &Ok(Vec::new()))]).await;
+    assert_eq!((index, result.is_ok(), sent), (1, true, vec![0, 1, 2]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn crash_during_a_pipeline_counts_for_each_message() {
+    let crashed = || Ok(Response::Command(Err(CallError::EngineCrashed)));
+    let refused = Ok(Response::Command(Err(CallError::mailbox_full())));
+    let results = [crashed(), handled(0, &Ok(Vec::new())), refused, crashed()];
+    let (index, result, sent) = send_pipelined(results).await;
+    assert!(matches!(result, Err(CallError::LeadersCrashed(leaders)) if leaders.len() == 2));
+    assert_eq!((index, sent), (1, vec![0, 1, 2, 0, 1, 1]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_of_a_pipeline_stops_at_a_rejected_event() {
+    let rejection = Rejection { status: 400, code: "c".into(), message: "m".into(), details: None };
+    let lost = Err(RpcError::outcome_unknown("timeout"));
+    let results = [lost, handled(0, &Ok(Vec::new())), handled(1, &Err(rejection))];
+    let (index, _, sent) = send_pipelined(results).await;
+    assert_eq!((index, sent), (1, vec![0, 1, 2, 0, 1]));
 }

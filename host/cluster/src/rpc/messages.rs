@@ -32,8 +32,9 @@ pub enum Request {
     // To the leader of an entity's partition:
     /// Handle a command.
     Command(Command),
-    /// Handle consecutive messages from one entity to another. The response is to the last one that was handled.
-    Messages(Vec<Command>),
+    /// Handle consecutive messages from one entity to another. The response is to the last one that the entity
+    /// has accepted or rejected.
+    PipelinedMessages(Vec<Command>),
     /// Answer a query.
     Query(Query),
     /// Return events of an entity.
@@ -130,7 +131,7 @@ pub enum Request {
 /// The response to a request of the corresponding kind.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Response {
-    /// To `Command` and `Messages`.
+    /// To `Command` and `PipelinedMessages`.
     Command(Result<CommandReply, CallError>),
     Query(Result<Vec<u8>, CallError>),
     Events(Result<EventPage, CallError>),

@@ -140,10 +140,10 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
                 async move { Response::Command(self.entities.command(command, deadline).await) }
                     .boxed()
             }
-            Request::Messages(commands) => {
-                async move { Response::Command(self.entities.messages(commands, deadline).await) }
-                    .boxed()
+            Request::PipelinedMessages(commands) => async move {
+                Response::Command(self.entities.pipelined_messages(commands, deadline).await)
             }
+            .boxed(),
             Request::Query(query) => {
                 async move { Response::Query(self.entities.query(query, deadline).await) }.boxed()
             }

@@ -1,43 +1,41 @@
 //! Pipelining: consecutive messages from one entity to another are sent together, so that they share a commit.
 //!
-//! Each names the previous one, and the receiver handles it only if it has accepted that one. So a failed or rejected
-//! message is never overtaken. The result is that of the last message that was handled.
+//! Each message names its predecessor. The receiver refuses a message unless it has accepted the predecessor. So a
+//! failed or rejected message is never overtaken.
 
 use stead_model::{EffectId, OutgoingRequest};
 
 use super::{Outbox, PendingRequest};
 
-/// The most bytes of the messages that are sent together with a first one.
+/// The most bytes in a pipeline, not counting its first message.
 const FOLLOWING_BYTES_MAX: usize = 64 << 10;
 
 impl Outbox {
-    /// The first request of a pair and the messages to send with it: `count_max` in all, but at least the first.
-    pub(super) fn sendable_with(&self, first: EffectId, count_max: usize) -> Vec<EffectId> {
-        let mut ids = vec![first];
-        // After a failure, the others would probably be refused.
-        let can_lead = |first: &PendingRequest| first.can_be_pipelined() && first.failures == 0;
-        if self.messages.get(&first).is_some_and(can_lead) {
-            let mut bytes = 0;
-            let following = self.requests_of_pair(first).skip(1).take_while(|(_, pending)| {
-                bytes += pending.bytes;
-                pending.can_be_pipelined() && bytes <= FOLLOWING_BYTES_MAX
-            });
-            ids.extend(following.take(count_max.saturating_sub(1)).map(|(id, _)| id));
+    /// The messages to send together with `first`, which is the oldest request of its pair.
+    pub(super) fn following_to_send(&self, first: EffectId, count_max: usize) -> Vec<EffectId> {
+        // If the first message fails again, or is rejected like its predecessor, the receiver refuses all later messages.
+        let can_start_pipeline = |first: &PendingRequest| {
+            first.can_be_pipelined() && first.failures == 0 && !first.follows_rejection
+        };
+        if !self.messages.get(&first).is_some_and(can_start_pipeline) {
+            return Vec::new();
         }
-        ids
+        let mut bytes = 0;
+        let following = self.following(first).take(count_max).take_while(|(_, pending)| {
+            bytes += pending.bytes;
+            pending.can_be_pipelined() && bytes <= FOLLOWING_BYTES_MAX
+        });
+        following.map(|(id, _)| id).collect()
     }
 
-    /// The requests that were sent together with this one, in order, including itself.
-    pub(super) fn sent_with(&self, id: EffectId) -> Vec<EffectId> {
-        let sent = self.requests_of_pair(id).take_while(|(_, pending)| pending.is_sending);
-        sent.map(|(id, _)| id).collect()
-    }
-
-    /// The pending requests that have the sender and the receiver of this one, oldest first.
-    fn requests_of_pair(&self, id: EffectId) -> impl Iterator<Item = (EffectId, &PendingRequest)> {
-        let pair = self.messages.get(&id).map(|pending| (pending.from.clone(), pending.receiver()));
+    /// The requests behind the oldest request of a pair, in order.
+    pub(super) fn following(
+        &self,
+        first: EffectId,
+    ) -> impl Iterator<Item = (EffectId, &PendingRequest)> {
+        let pair = self.messages.get(&first).map(|first| (first.from.clone(), first.receiver()));
         let queue = pair.and_then(|pair| self.pairs.get(&pair)).into_iter().flatten();
-        queue.filter_map(|id| Some((*id, self.messages.get(id)?)))
+        queue.skip(1).filter_map(|id| Some((*id, self.messages.get(id)?)))
     }
 }
 

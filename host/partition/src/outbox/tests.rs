@@ -57,7 +57,7 @@ fn commands(outbox: &mut Outbox, now: TimestampMs) -> Vec<Command> {
     let deliveries = outbox.start_sending(now).into_iter();
     let commands = deliveries.flat_map(|delivery| match delivery {
         Delivery::Command(command) => vec![*command],
-        Delivery::Messages(commands) => commands,
+        Delivery::PipelinedMessages { first, following } => [vec![*first], following].concat(),
         _ => panic!("a command"),
     });
     commands.collect()
@@ -86,13 +86,13 @@ fn messages_between_two_entities_are_sent_in_order() {
         outbox.add(effect(index, "a", to, None));
     }
     assert_eq!(bodies(&send(&mut outbox, NOW)), ["3"]);
-    outbox.finish(first[0].1, replied(), NOW);
+    outbox.finish(first[0].1, 0, replied(), NOW);
     let next = send(&mut outbox, NOW);
     assert_eq!(bodies(&next), ["2", "4"]);
-    outbox.finish(next[0].1, Err(SendError::Other("no leader".into())), NOW);
+    outbox.finish(next[0].1, 0, Err(SendError::Other("no leader".into())), NOW);
     assert_eq!(send(&mut outbox, NOW), [], "a failed message is delayed, and the next one waits");
     assert_eq!(bodies(&send(&mut outbox, NOW.plus_ms(RETRY_DELAY_MIN_MS))), ["2"]);
-    outbox.finish(next[0].1, replied(), NOW);
+    outbox.finish(next[0].1, 0, replied(), NOW);
     assert_eq!(bodies(&send(&mut outbox, NOW.plus_ms(RETRY_DELAY_MIN_MS))), ["4"]);
 }
 
@@ -102,41 +102,63 @@ fn consecutive_messages_are_sent_together() {
     let mut outbox = outbox(LIMITS);
     (1..=4).for_each(|index| outbox.add(effect(index, "a", "b", None)));
     outbox.add(effect(5, "a", "b", Some("done")));
-    let [Delivery::Messages(sent)] = &outbox.start_sending(NOW)[..] else { panic!("one delivery") };
-    let previous: Vec<_> =
-        sent.iter().map(|command| command.previous_message.as_deref().copied()).collect();
-    assert_eq!(previous, [None, Some(id(&sent[0])), Some(id(&sent[1])), Some(id(&sent[2]))]);
-    // A late result of an earlier term.
-    outbox.finish(id(&sent[2]), Err(SendError::Other("no leader".into())), NOW);
-    assert_eq!(send(&mut outbox, NOW.plus_ms(RETRY_DELAY_MAX_MS)), []);
-    let later = NOW.plus_ms(RETRY_DELAY_MAX_MS);
-    outbox.finish(id(&sent[1]), replied(), later);
+    let sent = commands(&mut outbox, NOW);
+    let previous = sent.iter().map(|command| command.previous_message.as_deref().copied());
+    assert!(previous.eq([None, Some(id(&sent[0])), Some(id(&sent[1])), Some(id(&sent[2]))]));
+    outbox.finish(id(&sent[0]), 1, replied(), NOW);
     assert_eq!(outbox.take_unrecorded().len(), 2);
-    let rest = send(&mut outbox, later);
+    let rest = send(&mut outbox, NOW);
     assert_eq!(bodies(&rest), ["3", "4"]);
-    outbox.finish(rest[1].1, replied(), later);
-    assert_eq!(bodies(&send(&mut outbox, later)), ["5"], "its reply is needed");
+    outbox.finish(rest[0].1, 1, replied(), NOW);
+    assert_eq!(bodies(&send(&mut outbox, NOW)), ["5"], "its reply is needed");
 }
 
 #[test]
-fn busy_pair_leaves_space_for_others() {
-    let mut outbox = outbox(OutboxLimits { effects_max: 1_000, ..LIMITS });
-    (1..=200).for_each(|index| outbox.add(effect(index, "a", "b", None)));
-    assert_eq!(send(&mut outbox, NOW).len(), SENDING_MAX / 2);
-    outbox.add(effect(201, "a", "c", None));
-    assert_eq!(bodies(&send(&mut outbox, NOW)), ["201"]);
+fn late_results_of_other_pipelines_are_ignored() {
+    let mut outbox = outbox(LIMITS);
+    (1..=3).for_each(|index| outbox.add(effect(index, "a", "b", None)));
+    let sent = send(&mut outbox, NOW);
+    outbox.finish(sent[1].1, 0, replied(), NOW);
+    outbox.finish(sent[0].1, 3, replied(), NOW);
+    assert_eq!((send(&mut outbox, NOW), outbox.len()), (vec![], 3));
 }
 
 #[test]
-fn only_the_rejected_one_of_pipelined_events_becomes_a_dead_letter() {
+fn pipelines_take_no_slots_of_other_pairs() {
+    let mut outbox = outbox(OutboxLimits { effects_max: 10_000, ..LIMITS });
+    for index in 0..40 * SENDING_MAX {
+        outbox.add(effect(index as u64 + 1, "a", &(index / 40).to_string(), None));
+    }
+    let sent = commands(&mut outbox, NOW);
+    let first = sent.iter().filter(|command| command.previous_message.is_none());
+    assert_eq!((first.count(), sent.len()), (SENDING_MAX, 2 * SENDING_MAX - 1));
+}
+
+fn rejected() -> Result<Vec<u8>, SendError> {
+    let rejection = Rejection { status: 400, code: "c".into(), message: "m".into(), details: None };
+    Ok(Message::encode_result(&Err(rejection)))
+}
+
+#[test]
+fn message_after_a_rejection_is_sent_alone() {
+    let mut outbox = outbox(LIMITS);
+    (1..=4).for_each(|index| outbox.add(effect(index, "a", "b", None)));
+    let sent = send(&mut outbox, NOW);
+    outbox.finish(sent[0].1, 0, rejected(), NOW);
+    assert_eq!(bodies(&send(&mut outbox, NOW)), ["2"]);
+    outbox.finish(sent[1].1, 0, replied(), NOW);
+    assert_eq!(bodies(&send(&mut outbox, NOW)), ["3", "4"]);
+}
+
+#[test]
+fn only_rejected_pipelined_event_becomes_dead_letter() {
     let mut outbox = outbox(LIMITS);
     for index in 1..=3 {
         let subscription = Some("thing/others".into());
         outbox.add(PendingEffect { subscription, ..effect(index, "a", "b", None) });
     }
     let sent = send(&mut outbox, NOW);
-    let rejection = Rejection { status: 400, code: "c".into(), message: "m".into(), details: None };
-    outbox.finish(sent[1].1, Ok(Message::encode_result(&Err(rejection))), NOW);
+    outbox.finish(sent[0].1, 1, rejected(), NOW);
     let completed = outbox.take_unrecorded();
     assert!(completed.iter().map(|effect| effect.dead_letter.is_some()).eq([false, true]));
     outbox.recorded(&completed, LogIndex(100));
@@ -148,7 +170,7 @@ fn response_returns_to_the_sender_before_the_message_is_complete() {
     let mut outbox = outbox(LIMITS);
     outbox.add(effect(5, "a", "b", Some("done")));
     let [message] = commands(&mut outbox, NOW).try_into().expect("one command");
-    outbox.finish(id(&message), replied(), NOW);
+    outbox.finish(id(&message), 0, replied(), NOW);
     assert!(outbox.take_unrecorded().is_empty());
     let [response] = commands(&mut outbox, NOW).try_into().expect("one command");
     assert_eq!((response.address.to_string().as_str(), &*response.name), ("thing/a", "done"));
@@ -159,9 +181,9 @@ fn response_returns_to_the_sender_before_the_message_is_complete() {
     );
     assert_eq!(response.body, r#"{"from":"thing/b","command":"add","reply":7}"#);
     // A late result of the message itself.
-    outbox.finish(id(&message), replied(), NOW);
+    outbox.finish(id(&message), 0, replied(), NOW);
     assert_eq!(outbox.len(), 1);
-    outbox.finish(id(&response), replied(), NOW);
+    outbox.finish(id(&response), 0, replied(), NOW);
     assert_eq!(outbox.take_unrecorded().len(), 1);
 }
 
@@ -189,7 +211,7 @@ fn stream_is_completed_only_before_uncommitted_completions() {
     }
     let sent = commands(&mut outbox, NOW);
     assert!(sent.iter().all(|command| command.completed_before == entry(3)));
-    sent.iter().take(2).for_each(|command| outbox.finish(id(command), replied(), NOW));
+    sent.iter().take(2).for_each(|command| outbox.finish(id(command), 0, replied(), NOW));
     let completed_before = |outbox: &mut Outbox, index: u64| {
         outbox.add(effect(index, "a", &index.to_string(), None));
         commands(outbox, NOW)[0].completed_before.index.get()
@@ -219,7 +241,7 @@ fn effects_beyond_the_limit_are_read_from_the_store() {
         assert!(!sent.is_empty(), "after {received:?}");
         for (body, id) in sent {
             received.push(body.parse::<u64>().expect("a number"));
-            outbox.finish(id, replied(), NOW);
+            outbox.finish(id, 0, replied(), NOW);
             outbox.load(&store, LogIndex(100)).expect("it is readable");
             assert!(outbox.len() <= LIMITS.effects_max);
         }
@@ -246,7 +268,7 @@ fn clock_that_is_set_back_changes_no_delay() {
     let mut outbox = outbox(LIMITS);
     outbox.add(effect(1, "a", "b", None));
     let sent = send(&mut outbox, NOW);
-    outbox.finish(sent[0].1, Err(SendError::Other("no leader".into())), NOW);
+    outbox.finish(sent[0].1, 0, Err(SendError::Other("no leader".into())), NOW);
     assert_eq!(send(&mut outbox, TimestampMs(5)), []);
     assert_eq!(send(&mut outbox, TimestampMs(5 + RETRY_DELAY_MIN_MS)).len(), 1);
 }
@@ -263,7 +285,7 @@ fn message_to_a_failing_receiver_becomes_a_dead_letter() {
             now = now.plus_ms(RETRY_DELAY_MAX_MS);
             let sent = send(&mut outbox, now);
             assert_eq!(sent[0].0, "1", "failure {failure}");
-            outbox.finish(sent[0].1, Err(error("it traps".into())), now);
+            outbox.finish(sent[0].1, 0, Err(error("it traps".into())), now);
         }
     }
     let [letter] = outbox.take_unrecorded().try_into().expect("one effect");
@@ -275,19 +297,16 @@ fn message_to_a_failing_receiver_becomes_a_dead_letter() {
 }
 
 #[test]
-fn messages_that_may_have_crashed_leaders_become_dead_letters() {
+fn message_that_may_have_crashed_leaders_becomes_a_dead_letter() {
     let mut outbox = outbox(LIMITS);
-    (1..=2).for_each(|index| outbox.add(effect(index, "a", "b", None)));
+    (1..=3).for_each(|index| outbox.add(effect(index, "a", "b", None)));
     let sent = send(&mut outbox, NOW);
-    outbox.add(effect(3, "a", "b", None));
-    outbox.finish(sent[0].1, Err(SendError::LeadersCrashed("1, 2".into())), NOW);
-    let letters = outbox.take_unrecorded();
-    let reasons = letters.iter().map(|letter| Some(&*letter.dead_letter.as_ref()?.reason));
-    assert!(reasons.eq([Some("1, 2"); 2]));
-    for letter in letters {
-        assert_eq!(send(&mut outbox, NOW), []);
-        outbox.recorded(&[letter], LogIndex(100));
-    }
+    outbox.finish(sent[0].1, 1, Err(SendError::LeadersCrashed("1, 2".into())), NOW);
+    let completed = outbox.take_unrecorded();
+    let reasons = completed.iter().map(|effect| Some(&*effect.dead_letter.as_ref()?.reason));
+    assert!(reasons.eq([None, Some("1, 2")]));
+    assert_eq!(send(&mut outbox, NOW), []);
+    outbox.recorded(&completed, LogIndex(100));
     assert_eq!(bodies(&send(&mut outbox, NOW)), ["3"]);
 }
 
@@ -296,10 +315,10 @@ fn response_that_the_sender_fails_to_take_becomes_the_dead_letter() {
     let mut outbox = outbox(LIMITS);
     outbox.add(effect(1, "a", "b", Some("done")));
     let message = send(&mut outbox, NOW);
-    outbox.finish(message[0].1, replied(), NOW);
+    outbox.finish(message[0].1, 0, replied(), NOW);
     let response = send(&mut outbox, NOW);
     assert!(response[0].1.stream.is_response);
-    outbox.finish(response[0].1, Err(SendError::LeadersCrashed("1, 2".into())), NOW);
+    outbox.finish(response[0].1, 0, Err(SendError::LeadersCrashed("1, 2".into())), NOW);
     let [letter] = outbox.take_unrecorded().try_into().expect("one effect");
     let response = letter.dead_letter.and_then(|letter| letter.response).expect("a response");
     let response = Message::parse(&response.body).expect("a message");
@@ -333,7 +352,7 @@ fn partition_that_does_not_respond_delays_no_other() {
         .for_each(|effect| outbox.add(effect));
     let sent = send(&mut outbox, NOW);
     assert_eq!(sent.len(), SENDING_MAX + 10);
-    outbox.finish(sent[0].1, replied(), NOW);
+    outbox.finish(sent[0].1, 0, replied(), NOW);
     assert_eq!(send(&mut outbox, NOW).len(), 1, "the next one");
 }
 
@@ -347,7 +366,7 @@ fn effect_that_was_read_from_the_store_is_added_once() {
     outbox.add(effect(1, "a", "b", None));
     assert_eq!(outbox.len(), 1);
     let sent = send(&mut outbox, NOW);
-    outbox.finish(sent[0].1, replied(), NOW);
+    outbox.finish(sent[0].1, 0, replied(), NOW);
     assert_eq!(outbox.len(), 0);
 }
 
@@ -376,14 +395,14 @@ fn http_requests_of_an_entity_to_one_host_are_sent_in_order() {
     outbox.add(http_effect(2, r#", "respond-with": "done""#));
     let (path, first) = send_http(&mut outbox, NOW).expect("a request");
     assert_eq!((path.as_str(), send_http(&mut outbox, NOW)), ("/1", None));
-    outbox.finish(first, replied(), NOW);
+    outbox.finish(first, 0, replied(), NOW);
     let (path, second) = send_http(&mut outbox, NOW).expect("the next request");
     assert_eq!(path, "/2");
-    outbox.finish(second, replied(), NOW);
+    outbox.finish(second, 0, replied(), NOW);
     let [response] = commands(&mut outbox, NOW).try_into().expect("one command");
     assert_eq!(response.address.to_string(), "thing/a");
     assert_eq!(response.body, r#"{"from":"https://example.com/2","command":"GET","reply":7}"#);
-    outbox.finish(id(&response), replied(), NOW);
+    outbox.finish(id(&response), 0, replied(), NOW);
     assert_eq!((outbox.len(), outbox.quotas.bytes()), (0, 0));
 }
 
@@ -396,7 +415,7 @@ fn failing_webhook_delays_neither_the_entity_nor_other_subscriptions() {
         outbox.add(PendingEffect { subscription, ..http_effect(index, "") });
     }
     let (_, event) = send_http(&mut outbox, NOW).expect("the first event");
-    outbox.finish(event, Err(SendError::Receiver("down".into())), NOW);
+    outbox.finish(event, 0, Err(SendError::Receiver("down".into())), NOW);
     assert_eq!(send_http(&mut outbox, NOW), None, "the next event waits");
     outbox.add(http_effect(9, ""));
     assert_eq!(send_http(&mut outbox, NOW).expect("the entity's request").0, "/9");
@@ -414,17 +433,19 @@ fn http_request_is_repeated_for_the_given_time() {
         for now in (0..20_000).step_by(100).map(|ms| NOW.plus_ms(ms)) {
             for delivery in outbox.start_sending(now) {
                 match delivery {
-                    Delivery::GroupEvent(_) | Delivery::Messages(_) => panic!("{delivery:?}"),
+                    Delivery::GroupEvent(_) | Delivery::PipelinedMessages { .. } => {
+                        panic!("{delivery:?}")
+                    }
                     Delivery::Http(delivery) => {
                         attempts += 1;
                         let error = SendError::Receiver("refused".into());
-                        outbox.finish(delivery.id, Err(error), now);
+                        outbox.finish(delivery.id, 0, Err(error), now);
                     }
                     Delivery::Command(response) => {
                         assert!(!is_dead_letter);
                         let body = String::from_utf8_lossy(&response.body).into_owned();
                         assert!(body.contains(r#""code":"request-failed""#), "{body}");
-                        outbox.finish(id(&response), replied(), now);
+                        outbox.finish(id(&response), 0, replied(), now);
                     }
                 }
             }
@@ -445,9 +466,7 @@ fn event_that_its_subscriber_rejects_becomes_a_dead_letter() {
     });
     outbox.add(effect(2, "a", "c", None));
     for (_, id) in send(&mut outbox, NOW) {
-        let rejection =
-            Rejection { status: 400, code: "c".into(), message: "m".into(), details: None };
-        outbox.finish(id, Ok(Message::encode_result(&Err(rejection))), NOW);
+        outbox.finish(id, 0, rejected(), NOW);
     }
     assert!(outbox.must_record(NOW), "later events to this receiver wait for it");
     let completed = outbox.take_unrecorded();

@@ -37,7 +37,7 @@ fn requests() -> Vec<Request> {
     let previous_message = Some(Box::new(MessageId { stream, effect: EffectId::default() }));
     vec![
         Request::Command(command.clone()),
-        Request::Messages(vec![Command { previous_message, ..command }]),
+        Request::PipelinedMessages(vec![Command { previous_message, ..command }]),
         Request::Query(Query {
             address: address(),
             name: "n".into(),

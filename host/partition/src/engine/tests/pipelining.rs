@@ -20,7 +20,7 @@ fn send(harness: &mut Harness, number: u32, name: &str) -> Caller {
 }
 
 #[test]
-fn message_is_handled_after_an_accepted_one_in_every_batch_state() {
+fn message_follows_open_appended_or_stored_predecessor() {
     let mut harness = Harness::with_defaults();
     send(&mut harness, 0, "add");
     send(&mut harness, 1, "add");
