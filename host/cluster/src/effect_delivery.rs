@@ -60,14 +60,14 @@ impl EffectDelivery {
                 let result = result.unwrap_or_else(|_| {
                     Some((0, Err(SendError::Other("the send task panicked".into()))))
                 });
-                let Some((index, result)) = result else { return };
-                partitions.finish_send(SendResult { address, request_id, index, result });
+                let Some((position, result)) = result else { return };
+                partitions.finish_send(SendResult { address, request_id, position, result });
             });
         }
     }
 
-    /// Returns the index and the result of [`SendResult`]. `None` if another delivery of the same effect will have the
-    /// result.
+    /// Returns the result and its [position](SendResult::position). `None` if another delivery of the same effect will
+    /// have the result.
     async fn send(&self, delivery: &Delivery) -> Option<(usize, SentResult)> {
         Some(match delivery {
             Delivery::Command(command) => {
@@ -106,9 +106,8 @@ impl EffectDelivery {
         if let Err(error) = self.check_type(&first.address.entity_type) {
             return (0, Err(error));
         }
-        let deadline = Instant::now() + DELIVERY_TIMEOUT;
-        let (index, reply) = self.router.pipelined_messages(first, following, deadline).await;
-        (index, result_of(reply))
+        let (position, reply) = self.router.send_pipeline(first, following, DELIVERY_TIMEOUT).await;
+        (position, result_of(reply))
     }
 
     async fn send_http(&self, delivery: &HttpDelivery) -> SentResult {

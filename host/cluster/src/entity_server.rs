@@ -34,8 +34,8 @@ impl<G: ActorGuests> EntityServer<G> {
         self.partitions.command(command, deadline).await
     }
 
-    /// Returns the reply to the last message that the entity has accepted or rejected, or else the error of the first.
-    pub async fn pipelined_messages(
+    /// Returns the last reply before the first error. Returns an error if the first message fails or the engine crashes.
+    pub async fn handle_pipeline(
         &self,
         commands: Vec<Command>,
         deadline: Instant,

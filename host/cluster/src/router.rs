@@ -90,7 +90,7 @@ enum Attempt<T> {
     OutcomeUnknown(CallError),
 }
 
-/// What the earlier attempts of a request mean for the next one.
+/// The unknown outcome and the crashes of a request's earlier attempts.
 #[derive(Clone, Default)]
 struct EarlierAttempts {
     /// The error of the last attempt that may have been executed.
@@ -130,10 +130,10 @@ impl Router {
         command: &Command,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandReply, CallError>> {
-        self.command_after(EarlierAttempts::default(), command, deadline)
+        self.command_with_history(EarlierAttempts::default(), command, deadline)
     }
 
-    async fn command_after(
+    async fn command_with_history(
         &self,
         earlier: EarlierAttempts,
         command: &Command,

@@ -65,7 +65,7 @@ pub struct Command {
     pub completed_before: EntryId,
     /// The predecessor of a pipelined message. The entity refuses this command unless it has accepted the predecessor.
     /// Boxed to keep other commands small.
-    pub previous_message: Option<Box<MessageId>>,
+    pub predecessor: Option<Box<MessageId>>,
     /// Who sent it.
     pub sender: Sender,
     /// The trace to which it belongs. `None` if it starts one.

@@ -91,8 +91,8 @@ pub enum PlantedBug {
     EventSkippedAfterFailover,
     /// The outbox sends the events that the store has parked behind a dead letter.
     ParkedEventsSent,
-    /// A pipelined message is handled although the previous one was not accepted.
-    PreviousMessageIgnored,
+    /// A pipelined message is handled although its predecessor was not accepted.
+    PredecessorIgnored,
 }
 
 impl EngineConfig {

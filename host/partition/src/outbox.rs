@@ -182,7 +182,7 @@ enum SendQueueId {
 struct SendQueue {
     /// How many are being sent.
     sending: usize,
-    /// How many later messages are being sent with them. The same limit applies.
+    /// How many later messages are being sent with them. Counted apart from `sending`, with an equal limit.
     pipelined: usize,
     /// The messages and responses that wait until fewer are being sent.
     waiting: VecDeque<EffectId>,
@@ -353,9 +353,9 @@ impl Outbox {
                 continue;
             }
             queue.sending += 1;
-            // A pair takes half of what is free, so that other pairs can pipeline their messages, too.
+            // A pair takes at most half of the free pipeline slots, so that other pairs get some, too.
             let count_max = (sending_max - queue.pipelined) / 2;
-            let following = self.following_to_send(id, count_max);
+            let following = self.pipeline_behind(id, count_max);
             self.queues.entry(queue_id.clone()).or_default().pipelined += following.len();
             deliveries.extend(self.start(id, &following));
             if self.planted_bug == Some(PlantedBug::EffectsCompletedEarly) {
@@ -422,8 +422,8 @@ impl Outbox {
         let predecessors = std::iter::once(&id).chain(following);
         let following = following.iter().zip(predecessors).map_while(|(id, predecessor)| {
             let Delivery::Command(command) = self.delivery(*id)? else { return None };
-            let previous_message = Some(Box::new(MessageId { stream, effect: *predecessor }));
-            Some(Command { previous_message, ..*command })
+            let predecessor = Some(Box::new(MessageId { stream, effect: *predecessor }));
+            Some(Command { predecessor, ..*command })
         });
         Some(Delivery::PipelinedMessages { first, following: following.collect() })
     }
@@ -499,7 +499,7 @@ impl Outbox {
             // A former leader may have sent it, too.
             is_first_attempt: false,
             completed_before,
-            previous_message: None,
+            predecessor: None,
             sender,
             trace: Some(trace),
             is_deferred: false,
@@ -508,12 +508,12 @@ impl Outbox {
         })))
     }
 
-    /// Takes the encoded result of a request, or why there is none. If messages were pipelined behind the request, `index`
-    /// says whose result it is. The messages before that one are completed.
+    /// Takes the encoded result of a request, or why there is none. If messages were pipelined behind the request, the
+    /// result is that of the message at `position`, and all earlier messages are completed.
     pub fn finish(
         &mut self,
         id: MessageId,
-        index: usize,
+        position: usize,
         result: Result<Vec<u8>, SendError>,
         now: TimestampMs,
     ) {
@@ -523,7 +523,7 @@ impl Outbox {
         // The result may be that of a command from an earlier term.
         if !pending.is_sending
             || pending.response.is_some() != id.stream.is_response
-            || index > pending.pipelined
+            || position > pending.pipelined
         {
             return;
         }
@@ -531,19 +531,18 @@ impl Outbox {
         let pipelined = pending.pipelined;
         self.finish_sending(&queue_id, pipelined, now);
         let mut id = id.effect;
-        for _ in 0..index {
-            let Some((next, _)) = self.following(id).next() else { return };
+        for _ in 0..position {
+            let Some((next, _)) = self.queued_behind(id).next() else { return };
             self.complete(std::mem::replace(&mut id, next), None, None, now);
-            // Completing a message makes the next one due, but that one was sent already.
+            // `complete` has made `next` due, but `next` was part of this delivery.
             self.due.remove(&(now, next));
         }
         let malformed = || SendError::Receiver("the result is malformed".into());
         let decode = |reply: Vec<u8>| Message::decode_result(&reply).ok_or_else(malformed);
         match result.and_then(decode) {
             Ok(result) => {
-                let next = result.is_err().then(|| self.following(id).next()).flatten();
-                if let Some(next) = next.map(|(next, _)| next) {
-                    self.messages.entry(next).and_modify(|next| next.follows_rejection = true);
+                if result.is_err() {
+                    self.mark_next_after_rejection(id);
                 }
                 self.take_result(id, &result, now);
             }

@@ -50,8 +50,8 @@ pub struct SendResult {
     pub address: Address,
     /// The id of the delivery.
     pub request_id: RequestId,
-    /// For pipelined messages: the index of the one whose result this is. Otherwise 0.
-    pub index: usize,
+    /// For pipelined messages: the position of the message that has this result. Earlier messages were handled.
+    pub position: usize,
     /// The encoded result, or why there is none.
     pub result: Result<Vec<u8>, SendError>,
 }
@@ -275,9 +275,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     ) {
         let Some(leadership) = &mut self.leadership else { return };
         let now = (context.clock)();
-        for SendResult { address, request_id, index, result } in results {
+        for SendResult { address, request_id, position, result } in results {
             match request_id {
-                RequestId::Message(id) => leadership.outbox.finish(id, index, result, now),
+                RequestId::Message(id) => leadership.outbox.finish(id, position, result, now),
                 RequestId::Timer(id) => {
                     leadership.timers.finish(&address, &id, result.map(drop), now);
                 }

@@ -181,7 +181,7 @@ fn command(timer: &DueTimer) -> Command {
         request_id: RequestId::Timer(Box::new(timer.id.clone())),
         is_first_attempt: false,
         completed_before: EntryId::default(),
-        previous_message: None,
+        predecessor: None,
         sender: Sender::Timer(timer.id.name.clone()),
         trace: timer.trace,
         is_deferred: false,

@@ -240,7 +240,7 @@ fn activate(engine: &mut Engine<EmptyGuests, ()>, count: u64) {
             request_id: RequestId::Generated(0),
             is_first_attempt: true,
             completed_before: EntryId::default(),
-            previous_message: None,
+            predecessor: None,
             sender: Sender::Client,
             trace: None,
             is_deferred: false,

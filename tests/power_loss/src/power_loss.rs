@@ -168,7 +168,7 @@ async fn record(node: &Cluster, command: &Command) -> Result<Acknowledgement, Fa
         request_id: RequestId::Caller(serial.as_str().into()),
         is_first_attempt: false,
         completed_before: EntryId::default(),
-        previous_message: None,
+        predecessor: None,
         sender: Sender::Client,
         trace: None,
         is_deferred: false,

@@ -435,7 +435,7 @@ async fn call(node: &Node, operation: Operation, timeout: Duration) -> Response 
         request_id,
         is_first_attempt,
         completed_before: EntryId::default(),
-        previous_message: None,
+        predecessor: None,
         sender: Sender::Client,
         trace: None,
         is_deferred: false,

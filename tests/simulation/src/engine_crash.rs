@@ -44,7 +44,7 @@ fn call(
         request_id: RequestId::Generated(id),
         is_first_attempt: true,
         completed_before: EntryId::default(),
-        previous_message: None,
+        predecessor: None,
         sender: Sender::Client,
         trace: None,
         is_deferred: false,

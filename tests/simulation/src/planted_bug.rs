@@ -46,7 +46,7 @@ impl PlantedBug {
         (Self::Engine(EngineBug::SubscriptionPositionEarly), "subscription-position-early"),
         (Self::Engine(EngineBug::EventSkippedAfterFailover), "event-skipped-after-failover"),
         (Self::Engine(EngineBug::ParkedEventsSent), "parked-events-sent"),
-        (Self::Engine(EngineBug::PreviousMessageIgnored), "previous-message-ignored"),
+        (Self::Engine(EngineBug::PredecessorIgnored), "predecessor-ignored"),
         (Self::Cluster(ClusterBug::RefusedRetryIsFinal), "refused-retry-is-final"),
     ];
 

@@ -1,8 +1,9 @@
 //! Determines a consistent cut of all partitions.
 //!
 //! All leaders pause their deliveries. Then they report their commit indexes. A message that is handled before the cut
-//! was sent before the pause, so its sender's entry was committed by then. A message that is completed before the cut
-//! had its result before the pause, so its receiver's entry was committed by then. Commands of clients are not paused.
+//! belongs to a delivery that started before the pause, so its sender's entry was committed by then. A message that is
+//! completed before the cut had its result before the pause, so its receiver's entry was committed by then. Commands of
+//! clients are not paused.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

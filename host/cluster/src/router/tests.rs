@@ -98,7 +98,7 @@ fn command() -> Command {
         request_id: RequestId::Generated(7),
         is_first_attempt: true,
         completed_before: EntryId::default(),
-        previous_message: None,
+        predecessor: None,
         sender: Sender::Client,
         trace: None,
         is_deferred: false,
@@ -316,6 +316,8 @@ async fn request_is_retried_after_one_crash() {
     }
 }
 
+const PIPELINE_TIMEOUT: Duration = Duration::from_millis(20);
+
 /// Sends three pipelined events. Returns the router's result, and the number of each event that was sent.
 async fn send_pipelined(
     results: impl IntoIterator<Item = Result<Response, RpcError>>,
@@ -327,9 +329,9 @@ async fn send_pipelined(
         is_event: true,
         ..command()
     });
-    let deadline = Instant::now() + Duration::from_secs(60);
-    let (index, result) = router(&cluster).pipelined_messages(&first, &following, deadline).await;
-    (index, result, cluster.attempts().iter().map(|(_, command)| command.body[0]).collect())
+    let (position, result) =
+        router(&cluster).send_pipeline(&first, &following, PIPELINE_TIMEOUT).await;
+    (position, result, cluster.attempts().iter().map(|(_, command)| command.body[0]).collect())
 }
 
 fn handled(number: u128, result: &MessageResult) -> Result<Response, RpcError> {
@@ -339,8 +341,8 @@ fn handled(number: u128, result: &MessageResult) -> Result<Response, RpcError> {
 
 #[tokio::test(start_paused = true)]
 async fn pipeline_returns_its_last_handled_message() {
-    let (index, result, sent) = send_pipelined([handled(1, &Ok(Vec::new()))]).await;
-    assert_eq!((index, result.is_ok(), sent), (1, true, vec![0, 1, 2]));
+    let (position, result, sent) = send_pipelined([handled(1, &Ok(Vec::new()))]).await;
+    assert_eq!((position, result.is_ok(), sent), (1, true, vec![0, 1, 2]));
 }
 
 #[tokio::test(start_paused = true)]
@@ -348,9 +350,9 @@ async fn crash_during_a_pipeline_counts_for_each_message() {
     let crashed = || Ok(Response::Command(Err(CallError::EngineCrashed)));
     let refused = Ok(Response::Command(Err(CallError::mailbox_full())));
     let results = [crashed(), handled(0, &Ok(Vec::new())), refused, crashed()];
-    let (index, result, sent) = send_pipelined(results).await;
+    let (position, result, sent) = send_pipelined(results).await;
     assert!(matches!(result, Err(CallError::LeadersCrashed(leaders)) if leaders.len() == 2));
-    assert_eq!((index, sent), (1, vec![0, 1, 2, 0, 1, 1]));
+    assert_eq!((position, sent), (1, vec![0, 1, 2, 0, 1, 1]));
 }
 
 #[tokio::test(start_paused = true)]
@@ -358,6 +360,16 @@ async fn retry_of_a_pipeline_stops_at_a_rejected_event() {
     let rejection = Rejection { status: 400, code: "c".into(), message: "m".into(), details: None };
     let lost = Err(RpcError::outcome_unknown("timeout"));
     let results = [lost, handled(0, &Ok(Vec::new())), handled(1, &Err(rejection))];
-    let (index, _, sent) = send_pipelined(results).await;
-    assert_eq!((index, sent), (1, vec![0, 1, 2, 0, 1]));
+    let (position, _, sent) = send_pipelined(results).await;
+    assert_eq!((position, sent), (1, vec![0, 1, 2, 0, 1]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_retried_message_of_a_pipeline_has_the_whole_timeout() {
+    let refused = || Ok(Response::Command(Err(CallError::unavailable("no leader"))));
+    // The delays after two refusals take more than half of the timeout.
+    let slow = |number| [refused(), refused(), handled(number, &Ok(Vec::new()))];
+    let results = [refused()].into_iter().chain((0..3).flat_map(slow));
+    let (position, result, _) = send_pipelined(results).await;
+    assert_eq!((position, result.is_ok()), (2, true));
 }

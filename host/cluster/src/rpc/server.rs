@@ -141,7 +141,7 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
                     .boxed()
             }
             Request::PipelinedMessages(commands) => async move {
-                Response::Command(self.entities.pipelined_messages(commands, deadline).await)
+                Response::Command(self.entities.handle_pipeline(commands, deadline).await)
             }
             .boxed(),
             Request::Query(query) => {

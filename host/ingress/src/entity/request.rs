@@ -131,7 +131,7 @@ async fn call_entity(
                 ),
                 is_first_attempt,
                 completed_before: EntryId::default(),
-                previous_message: None,
+                predecessor: None,
                 sender: Sender::Client,
                 trace,
                 is_deferred,

@@ -167,14 +167,13 @@ impl<G: Guests, C> Engine<G, C> {
         None
     }
 
-    /// Whether a request is a pipelined message whose previous message is not known to be accepted.
+    /// Whether a request is a pipelined message whose predecessor is not known to be accepted.
     fn would_overtake<S: StoreReader>(
         &self,
         request: &EntityRequest,
         cx: &EngineContext<'_, G, S, C>,
     ) -> bool {
-        let EntityRequest::Command(Command { address, previous_message: Some(id), .. }) = request
-        else {
+        let EntityRequest::Command(Command { address, predecessor: Some(id), .. }) = request else {
             return false;
         };
         let previous = RequestId::Message(**id);
@@ -186,7 +185,7 @@ impl<G: Guests, C> Engine<G, C> {
                 stored.is_some_and(|stored| is_accepted(&stored.reply))
             }
         };
-        !was_accepted && !self.config.has_bug(PlantedBug::PreviousMessageIgnored)
+        !was_accepted && !self.config.has_bug(PlantedBug::PredecessorIgnored)
     }
 
     fn is_recorded<S: StoreReader>(

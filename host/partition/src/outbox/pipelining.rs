@@ -12,8 +12,8 @@ const FOLLOWING_BYTES_MAX: usize = 64 << 10;
 
 impl Outbox {
     /// The messages to send together with `first`, which is the oldest request of its pair.
-    pub(super) fn following_to_send(&self, first: EffectId, count_max: usize) -> Vec<EffectId> {
-        // If the first message fails again, or is rejected like its predecessor, the receiver refuses all later messages.
+    pub(super) fn pipeline_behind(&self, first: EffectId, count_max: usize) -> Vec<EffectId> {
+        // After a failure or a rejection, another is likely, and the receiver would refuse the rest. So send the message alone.
         let can_start_pipeline = |first: &PendingRequest| {
             first.can_be_pipelined() && first.failures == 0 && !first.follows_rejection
         };
@@ -21,15 +21,21 @@ impl Outbox {
             return Vec::new();
         }
         let mut bytes = 0;
-        let following = self.following(first).take(count_max).take_while(|(_, pending)| {
+        let following = self.queued_behind(first).take(count_max).take_while(|(_, pending)| {
             bytes += pending.bytes;
             pending.can_be_pipelined() && bytes <= FOLLOWING_BYTES_MAX
         });
         following.map(|(id, _)| id).collect()
     }
 
+    /// Lets the message behind a rejected one be sent alone.
+    pub(super) fn mark_next_after_rejection(&mut self, rejected: EffectId) {
+        let Some((next, _)) = self.queued_behind(rejected).next() else { return };
+        self.messages.entry(next).and_modify(|next| next.follows_rejection = true);
+    }
+
     /// The requests behind the oldest request of a pair, in order.
-    pub(super) fn following(
+    pub(super) fn queued_behind(
         &self,
         first: EffectId,
     ) -> impl Iterator<Item = (EffectId, &PendingRequest)> {

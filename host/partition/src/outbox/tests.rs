@@ -103,7 +103,7 @@ fn consecutive_messages_are_sent_together() {
     (1..=4).for_each(|index| outbox.add(effect(index, "a", "b", None)));
     outbox.add(effect(5, "a", "b", Some("done")));
     let sent = commands(&mut outbox, NOW);
-    let previous = sent.iter().map(|command| command.previous_message.as_deref().copied());
+    let previous = sent.iter().map(|command| command.predecessor.as_deref().copied());
     assert!(previous.eq([None, Some(id(&sent[0])), Some(id(&sent[1])), Some(id(&sent[2]))]));
     outbox.finish(id(&sent[0]), 1, replied(), NOW);
     assert_eq!(outbox.take_unrecorded().len(), 2);
@@ -114,7 +114,7 @@ fn consecutive_messages_are_sent_together() {
 }
 
 #[test]
-fn late_results_of_other_pipelines_are_ignored() {
+fn result_outside_the_current_pipeline_is_ignored() {
     let mut outbox = outbox(LIMITS);
     (1..=3).for_each(|index| outbox.add(effect(index, "a", "b", None)));
     let sent = send(&mut outbox, NOW);
@@ -130,7 +130,7 @@ fn pipelines_take_no_slots_of_other_pairs() {
         outbox.add(effect(index as u64 + 1, "a", &(index / 40).to_string(), None));
     }
     let sent = commands(&mut outbox, NOW);
-    let first = sent.iter().filter(|command| command.previous_message.is_none());
+    let first = sent.iter().filter(|command| command.predecessor.is_none());
     assert_eq!((first.count(), sent.len()), (SENDING_MAX, 2 * SENDING_MAX - 1));
 }
 

@@ -49,7 +49,7 @@ fn command(caller: &'static str) -> Inputs<Code, &'static str> {
         request_id: RequestId::Caller(caller.into()),
         is_first_attempt: false,
         completed_before: EntryId::default(),
-        previous_message: None,
+        predecessor: None,
         sender: Sender::Client,
         trace: None,
         is_deferred: false,

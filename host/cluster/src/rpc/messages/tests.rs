@@ -22,7 +22,7 @@ fn requests() -> Vec<Request> {
         request_id: RequestId::Generated(300),
         is_first_attempt: true,
         completed_before: EntryId::default(),
-        previous_message: None,
+        predecessor: None,
         sender: Sender::Entity("cart/2".parse().expect("an address")),
         trace: Some(TraceContext {
             trace_id: TraceId(1 << 100),
@@ -34,10 +34,10 @@ fn requests() -> Vec<Request> {
         principal: None,
     };
     let stream = MessageStream { partition, is_response: false };
-    let previous_message = Some(Box::new(MessageId { stream, effect: EffectId::default() }));
+    let predecessor = Some(Box::new(MessageId { stream, effect: EffectId::default() }));
     vec![
         Request::Command(command.clone()),
-        Request::PipelinedMessages(vec![Command { previous_message, ..command }]),
+        Request::PipelinedMessages(vec![Command { predecessor, ..command }]),
         Request::Query(Query {
             address: address(),
             name: "n".into(),

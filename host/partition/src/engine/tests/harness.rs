@@ -66,7 +66,7 @@ pub fn command(request_id: RequestId, id: &str, name: &str, body: &str) -> Comma
         request_id,
         is_first_attempt: false,
         completed_before: EntryId::default(),
-        previous_message: None,
+        predecessor: None,
         sender: Sender::Client,
         trace: None,
         is_deferred: false,

@@ -1,4 +1,4 @@
-//! Messages that name their previous message.
+//! Messages that name their predecessor.
 
 use stead_model::{
     Command, EffectId, EntityRequest, EntryId, MessageId, MessageStream, PartitionId, RequestId,
@@ -15,12 +15,12 @@ fn id(number: u32) -> MessageId {
 /// Sends the message with this number, which follows the one with the number before.
 fn send(harness: &mut Harness, number: u32, name: &str) -> Caller {
     let message = command(RequestId::Message(id(number)), "a", name, "1");
-    let previous_message = number.checked_sub(1).map(id).map(Box::new);
-    harness.request(EntityRequest::Command(Command { previous_message, ..message }))
+    let predecessor = number.checked_sub(1).map(id).map(Box::new);
+    harness.request(EntityRequest::Command(Command { predecessor, ..message }))
 }
 
 #[test]
-fn message_follows_open_appended_or_stored_predecessor() {
+fn predecessor_is_found_in_batches_and_store() {
     let mut harness = Harness::with_defaults();
     send(&mut harness, 0, "add");
     send(&mut harness, 1, "add");
