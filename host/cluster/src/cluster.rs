@@ -48,7 +48,7 @@ use crate::{
 const SEEDS_INTERVAL: Duration = Duration::from_secs(5);
 /// The directory of views, in that of the node.
 const VIEWS_DIRECTORY: &str = "views";
-/// How long the transport may take to stop.
+/// How long the transport and the views may take to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A node, alone or in a cluster. Cheap to clone; all clones are the same node.
@@ -280,11 +280,15 @@ impl Cluster {
             task.abort();
             let _ = task.await;
         }
-        self.0.views.stop();
-        if let Some(transport) =
-            self.0.member.as_ref().and_then(|member| member.transport.transport())
-        {
-            transport.stop(STOP_TIMEOUT).await;
+        let stop_transport = async {
+            let member = self.0.member.as_ref();
+            if let Some(transport) = member.and_then(|member| member.transport.transport()) {
+                transport.stop(STOP_TIMEOUT).await;
+            }
+        };
+        let stop_views = tokio::time::timeout(STOP_TIMEOUT, self.0.views.stop());
+        if tokio::join!(stop_views, stop_transport).0.is_err() {
+            tracing::warn!("the databases of views were not closed in time; no rows are lost");
         }
     }
 

@@ -12,6 +12,7 @@ use tokio::{
 };
 
 use crate::{
+    blocking_handle::BlockingHandle,
     database::{DatabaseError, ViewDatabase},
     read_your_writes::AppliedPositions,
 };
@@ -81,7 +82,11 @@ pub struct FeedConsumer {
 impl FeedConsumer {
     /// Applies events to a database. Returns if the database has to be opened again, or if the copy has to be
     /// built again.
-    pub async fn run(&self, mut database: ViewDatabase, progress: &watch::Sender<Progress>) {
+    pub async fn run(
+        &self,
+        mut database: BlockingHandle<ViewDatabase>,
+        progress: &watch::Sender<Progress>,
+    ) {
         let partitions = self.source.partitions();
         let (sender, mut reads) = mpsc::channel(1);
         // The readers end with this function.
@@ -91,14 +96,14 @@ impl FeedConsumer {
                 source: Arc::clone(&self.source),
                 partition: *partition,
                 types: self.types.clone(),
-                after: database.position(*partition),
+                after: database.get().position(*partition),
                 large_pages: Arc::clone(&self.large_pages),
             };
             readers.spawn(reader.run(sender.clone()));
         }
         drop(sender);
-        report(&database, progress, None);
-        self.announce(&database, &partitions);
+        report(&database.get(), progress, None);
+        self.announce(&database.get(), &partitions);
         let mut behind: BTreeSet<PartitionId> = partitions.into_iter().collect();
         while let Some(first) = reads.recv().await {
             let (mut pages, mut permits) = (Vec::new(), Vec::new());
@@ -128,25 +133,22 @@ impl FeedConsumer {
                 }
             }
             let read: Vec<PartitionId> = pages.iter().map(|(partition, _)| *partition).collect();
-            database = match apply(database, pages, progress).await {
-                Ok(database) => database,
+            match apply(&mut database, pages, progress).await {
+                Ok(()) => {}
                 Err(End::Return) => return,
                 Err(End::Wait) => {
                     drop((reads, readers, permits));
                     return std::future::pending().await;
                 }
-            };
+            }
             drop(permits);
-            self.announce(&database, &read);
+            self.announce(&database.get(), &read);
             if behind.is_empty() && !progress.borrow().is_complete {
-                let complete = move || {
-                    let result = database.set_complete();
-                    (database, result)
-                };
                 // Fails if the runtime is shutting down.
-                let Ok(done) = tokio::task::spawn_blocking(complete).await else { return };
-                database = done.0;
-                if let Err(error) = done.1 {
+                let Ok(stored) = database.run(|database| database.set_complete()).await else {
+                    return;
+                };
+                if let Err(error) = stored {
                     // The view is complete all the same, and would only wait after a restart.
                     tracing::warn!(%error, "the state of a view can't be stored");
                 }
@@ -173,28 +175,23 @@ enum End {
 
 /// Applies pages, and retries until the storage works.
 async fn apply(
-    mut database: ViewDatabase,
+    database: &mut BlockingHandle<ViewDatabase>,
     pages: Vec<(PartitionId, FeedPage)>,
     progress: &watch::Sender<Progress>,
-) -> Result<ViewDatabase, End> {
+) -> Result<(), End> {
     let pages = Arc::new(pages);
     let (mut from, mut delay) = (0, RETRY_DELAY_MIN);
     loop {
         let applied = Arc::clone(&pages);
-        let work = tokio::task::spawn_blocking(move || {
-            let result = database.apply(&applied, from);
-            (database, result)
-        });
+        let work = database.run(move |database| database.apply(&applied, from));
         // Fails if SQLite's binding panics, or the runtime is shutting down.
         let done = work.await.inspect_err(|error| request_rebuild(progress, error.to_string()));
-        let (returned, result) = done.map_err(|_| End::Return)?;
-        database = returned;
-        match result {
+        match done.map_err(|_| End::Return)? {
             Ok(next) => {
-                report(&database, progress, None);
+                report(&database.get(), progress, None);
                 match next {
                     Some(next) => from = next,
-                    None => return Ok(database),
+                    None => return Ok(()),
                 }
             }
             Err(DatabaseError::ChangedByOther | DatabaseError::Stopped) => return Err(End::Return),
@@ -203,11 +200,11 @@ async fn apply(
                 return Err(End::Return);
             }
             Err(error @ DatabaseError::TooManyFailures(_)) => {
-                report(&database, progress, Some(error.to_string()));
+                report(&database.get(), progress, Some(error.to_string()));
                 return Err(End::Wait);
             }
             Err(error @ DatabaseError::Storage(_)) => {
-                report(&database, progress, Some(error.to_string()));
+                report(&database.get(), progress, Some(error.to_string()));
                 tokio::time::sleep(delay).await;
                 delay = (delay * 2).min(RETRY_DELAY_MAX);
             }

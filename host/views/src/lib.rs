@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod authorizer;
+mod blocking_handle;
 mod database;
 mod definition;
 mod event_parameters;

@@ -21,9 +21,11 @@ use tokio::{
     task::JoinHandle,
     time::Instant,
 };
+use tokio_util::task::TaskTracker;
 
 use crate::{
     PlantedBug,
+    blocking_handle::BlockingHandle,
     database::{DatabaseError, StoredView, ViewDatabase},
     definition::{NamedQuery, ViewDefinition},
     feed_consumer::{FeedConsumer, FeedSource, Progress},
@@ -71,6 +73,8 @@ pub struct Views {
     large_pages: Arc<Semaphore>,
     latest_events: LatestEvents,
     pub(crate) live_queries: LiveQueries,
+    /// All tasks that use the files of the copies.
+    tasks: TaskTracker,
     planted_bug: Option<PlantedBug>,
 }
 
@@ -126,6 +130,7 @@ impl Views {
             queries: Arc::new(QueryPool::new(query_command)),
             large_pages: Arc::new(Semaphore::new(LARGE_PAGES_MAX)),
             live_queries: LiveQueries::default(),
+            tasks: TaskTracker::new(),
             planted_bug: None,
         }
     }
@@ -142,13 +147,9 @@ impl Views {
         loop {
             let deployed_now = deployed.borrow_and_update().clone();
             let (views, before) = (Arc::clone(&self), self.lock().clone());
-            let update = move || (views.update(&before, &deployed_now), before);
-            match tokio::task::spawn_blocking(update).await {
-                Ok((copies, before)) => {
-                    *self.lock() = copies;
-                    // Closing databases blocks.
-                    drop(tokio::task::spawn_blocking(move || drop(before)));
-                }
+            let update = move || views.update(&before, &deployed_now);
+            match self.tasks.spawn_blocking(update).await {
+                Ok(copies) => *self.lock() = copies,
                 Err(error) if error.is_panic() => tracing::error!(%error, "views can't be updated"),
                 // The runtime is shutting down.
                 Err(_) => return,
@@ -288,9 +289,10 @@ impl Views {
             progress: sender,
             changed: Arc::clone(&self.changed),
             is_stopped: Arc::clone(&is_stopped),
+            tasks: self.tasks.clone(),
             planted_bug: self.planted_bug,
         };
-        let (queries, task) = (Arc::clone(&self.queries), tokio::spawn(task.run(delay)));
+        let (queries, task) = (Arc::clone(&self.queries), self.tasks.spawn(task.run(delay)));
         Some(Arc::new(ViewCopy {
             version,
             sql,
@@ -314,9 +316,11 @@ impl Views {
         self.queries.check(text).await
     }
 
-    /// Stops all copies.
-    pub fn stop(&self) {
+    /// Stops all copies, and waits until their databases are closed. [`Self::run`] must have ended.
+    pub async fn stop(&self) {
         self.lock().clear();
+        self.tasks.close();
+        self.tasks.wait().await;
     }
 
     /// Returns the status of all views.
@@ -479,6 +483,7 @@ struct CopyTask {
     progress: watch::Sender<Progress>,
     changed: Arc<Notify>,
     is_stopped: Arc<AtomicBool>,
+    tasks: TaskTracker,
     planted_bug: Option<PlantedBug>,
 }
 
@@ -510,10 +515,10 @@ impl CopyTask {
         tokio::join!(notify, follow);
     }
 
-    async fn open(&self) -> Result<ViewDatabase, DatabaseError> {
+    async fn open(&self) -> Result<BlockingHandle<ViewDatabase>, DatabaseError> {
         let (path, sql) = (self.path.clone(), Arc::clone(&self.sql));
         let (definition, is_stopped) = (Arc::clone(&self.definition), Arc::clone(&self.is_stopped));
-        let planted_bug = self.planted_bug;
+        let (tasks, planted_bug) = (self.tasks.clone(), self.planted_bug);
         let open = move || {
             if let Some(directory) = path.parent()
                 && let Err(error) = std::fs::create_dir_all(directory)
@@ -521,10 +526,11 @@ impl CopyTask {
                 let directory = directory.display();
                 tracing::error!(%error, %directory, "a directory can't be created");
             }
-            ViewDatabase::open(&path, &sql, &definition, is_stopped, planted_bug)
+            let database = ViewDatabase::open(&path, &sql, &definition, is_stopped, planted_bug)?;
+            Ok(BlockingHandle::new(database, tasks))
         };
         // Fails if the runtime is shutting down.
-        tokio::task::spawn_blocking(open).await.unwrap_or(Err(DatabaseError::Stopped))
+        self.tasks.spawn_blocking(open).await.unwrap_or(Err(DatabaseError::Stopped))
     }
 }
 

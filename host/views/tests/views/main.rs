@@ -43,7 +43,9 @@ async fn start_with_one_event(directory: &Path) -> (Arc<Feeds>, Node) {
 
 /// Builds a view of one event on a node that then stops.
 async fn build_view_of_one_event(directory: &Path) -> Arc<Feeds> {
-    start_with_one_event(directory).await.0
+    let (feeds, node) = start_with_one_event(directory).await;
+    node.stop().await;
+    feeds
 }
 
 /// Applies events while the node stops again and again. Returns the expected totals, and those of the view.
@@ -59,7 +61,7 @@ async fn totals_after_stops(bug: Option<PlantedBug>) -> (String, String) {
             pay(&feeds, count % 7, count);
         }
         tokio::time::sleep(Duration::from_micros(round * 331 % 9_000)).await;
-        drop(node);
+        node.stop().await;
     }
     let node = Node::start(directory.path(), &feeds, 1, SUMS);
     let entities: Vec<String> = (0..7).map(|account| format!("account/{account}")).collect();
@@ -87,6 +89,44 @@ async fn rows_and_positions_in_two_transactions_are_found() {
     for bug in [PlantedBug::PositionsBeforeRows, PlantedBug::RowsBeforePositions] {
         let (expected, found) = totals_after_stops(Some(bug)).await;
         assert_ne!(found, expected, "{bug:?}");
+    }
+}
+
+/// The databases were closed after `stop` had returned. A test then truncated a file that SQLite had mapped into
+/// memory, and got SIGBUS.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stopped_node_has_no_open_files() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().canonicalize().expect("a path");
+    let open_files = || -> Vec<PathBuf> {
+        let descriptors = std::fs::read_dir("/proc/self/fd").expect("Linux").flatten();
+        let files = descriptors.filter_map(|descriptor| std::fs::read_link(descriptor.path()).ok());
+        files.filter(|file| file.starts_with(&path)).collect()
+    };
+    let feeds = Feeds::new();
+    for count in 1..=20 {
+        let node = Node::start(&path, &feeds, 1, SUMS);
+        pay(&feeds, 1, 1);
+        node.wait_for_status(|status| status.events == count).await;
+        assert!(!open_files().is_empty());
+        node.stop().await;
+        assert_eq!(open_files(), [] as [PathBuf; 0]);
+    }
+}
+
+/// A node's previous process may commit its last transaction after the next process has opened the database.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_count_once_though_a_database_has_two_writers() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let feeds = build_view_of_one_event(directory.path()).await;
+    let nodes = [(); 2].map(|()| Node::start(directory.path(), &feeds, 1, SUMS));
+    for count in 2..=20 {
+        pay(&feeds, 1, 5);
+        let expected = format!(r#"[{{"total":{},"count":{count}}}]"#, 5 * count);
+        for node in &nodes {
+            node.wait_for_status(|status| status.events == count).await;
+            node.wait_for(TOTALS, &expected).await;
+        }
     }
 }
 
@@ -263,7 +303,7 @@ async fn entity_is_ignored_from_its_failed_event_on() {
     let status = node.wait_for_status(|status| status.failed_entities == 1).await;
     let problem = status.problem.expect("a problem");
     assert!(problem.contains("event 2 of account/1") && problem.contains("CHECK"), "{problem}");
-    drop(node);
+    node.stop().await;
     // It is still ignored after a restart.
     pay(&feeds, 1, 1);
     pay(&feeds, 2, 1);
@@ -334,7 +374,7 @@ async fn complete_view_serves_after_a_restart_without_leaders() {
     // A new version can't be built now, and a half-built one must not be queried.
     node.deploy(2, &SUMS.replace(":amount, 1", ":amount, 2"));
     node.wait_for_status(|status| status.next_version.is_some()).await;
-    drop(node);
+    node.stop().await;
     let node = Node::start(directory.path(), &feeds, 2, &SUMS.replace(":amount, 1", ":amount, 2"));
     node.wait_for(TOTALS, r#"[{"total":5,"count":1}]"#).await;
     feeds.is_unavailable.store(false, Ordering::Relaxed);

@@ -135,13 +135,6 @@ pub struct Node {
     task: JoinHandle<()>,
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.task.abort();
-        self.views.stop();
-    }
-}
-
 impl Node {
     /// Starts a node that has the view `v` in a version.
     pub fn start(directory: &Path, feeds: &Arc<Feeds>, version: u64, sql: &str) -> Self {
@@ -170,6 +163,13 @@ impl Node {
         let node = Self { views, deployed, task };
         node.deploy(version, sql);
         node
+    }
+
+    /// Stops the node, and waits until its files are closed.
+    pub async fn stop(self) {
+        self.task.abort();
+        let _ = self.task.await;
+        tokio::time::timeout(TIMEOUT, self.views.stop()).await.expect("the views stop");
     }
 
     pub fn deploy(&self, version: u64, sql: &str) {

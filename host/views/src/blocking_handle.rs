@@ -1,0 +1,83 @@
+//! Keeps the use and the closing of a database off the threads that run async tasks.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::{runtime::Handle, task::JoinError};
+use tokio_util::task::TaskTracker;
+
+/// Owns a value for an async task. The value is changed and dropped on a blocking thread, also if the task is aborted.
+///
+/// Dropping a database blocks: SQLite writes a checkpoint, and syncs the file.
+pub struct BlockingHandle<T: Send + 'static> {
+    /// `None` only while the handle is dropped.
+    value: Option<Arc<Mutex<T>>>,
+    tasks: TaskTracker,
+    runtime: Handle,
+}
+
+impl<T: Send + 'static> BlockingHandle<T> {
+    /// Creates a handle. `tasks` tracks the blocking work, including the drop of the value.
+    pub fn new(value: T, tasks: TaskTracker) -> Self {
+        Self { value: Some(Arc::new(Mutex::new(value))), tasks, runtime: Handle::current() }
+    }
+
+    /// Runs a function with the value on a blocking thread.
+    ///
+    /// # Errors
+    /// If the function panics, or the runtime is shutting down.
+    pub async fn run<R: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&mut T) -> R + Send + 'static,
+    ) -> Result<R, JoinError> {
+        let value = Arc::clone(self.value());
+        self.tasks.spawn_blocking(move || work(&mut lock(&value))).await
+    }
+
+    /// Returns the value, for methods that don't block. Waits for the function of a cancelled [`Self::run`].
+    pub fn get(&self) -> MutexGuard<'_, T> {
+        lock(self.value())
+    }
+
+    fn value(&self) -> &Arc<Mutex<T>> {
+        self.value.as_ref().expect("the handle is not being dropped")
+    }
+}
+
+impl<T: Send + 'static> Drop for BlockingHandle<T> {
+    fn drop(&mut self) {
+        let value = self.value.take();
+        self.tasks.spawn_blocking_on(move || drop(value), &self.runtime);
+    }
+}
+
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        sync::mpsc,
+        thread::{self, ThreadId},
+    };
+
+    use super::*;
+
+    /// Reports the thread that drops it.
+    struct DropReporter(mpsc::Sender<ThreadId>);
+
+    impl Drop for DropReporter {
+        fn drop(&mut self) {
+            self.0.send(thread::current().id()).expect("the test waits");
+        }
+    }
+
+    #[tokio::test]
+    async fn value_is_dropped_by_a_tracked_blocking_task() {
+        let (tasks, (sender, dropped_by)) = (TaskTracker::new(), mpsc::channel());
+        drop(BlockingHandle::new(DropReporter(sender), tasks.clone()));
+        tasks.close();
+        tasks.wait().await;
+        assert_ne!(dropped_by.try_recv().expect("dropped"), thread::current().id());
+    }
+}
