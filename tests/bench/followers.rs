@@ -102,7 +102,7 @@ async fn measure_subject(data: &Path, extent: Extent, subject: Subject) -> Vec<F
     // They fill the buffers of their connections.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let mut beside = delays(&node, &mut received, &current, changes..2 * changes).await;
-    let with_stuck = node.resident_bytes();
+    let (with_stuck, queued) = (node.resident_bytes(), send_queue_bytes(node.ingress));
     readers.iter().for_each(tokio::task::JoinHandle::abort);
     vec![
         Figure::new(
@@ -115,12 +115,25 @@ async fn measure_subject(data: &Path, extent: Extent, subject: Subject) -> Vec<F
         .reference(format!("without these, {}", quantiles(&mut alone))),
         Figure::new(
             format!("the node's memory with {CLIENTS} clients that follow {name}"),
-            format!("{:.0} MiB", with_stuck / MIB),
+            format!("{:.0} MiB, and {:.0} MiB in its sockets", with_stuck / MIB, queued / MIB),
         )
         .reference(format!(
             "without the {CLIENTS_NOT_READING}, {:.0} MiB; without any, {:.0} MiB", with_readers / MIB, before / MIB
         )),
     ]
+}
+
+/// The bytes that the kernel has queued for the clients of a server. Resident memory doesn't include them.
+fn send_queue_bytes(server: SocketAddr) -> f64 {
+    let sockets = std::fs::read_to_string("/proc/net/tcp").expect("Linux");
+    let port = format!(":{:04X}", server.port());
+    let queues = sockets.lines().filter_map(|line| {
+        // The fields: number, local address, remote address, state, and `SEND_QUEUE:RECEIVE_QUEUE`.
+        let mut fields = line.split_whitespace();
+        fields.nth(1).filter(|local| local.ends_with(&port))?;
+        u32::from_str_radix(fields.nth(2)?.split_once(':')?.0, 16).ok()
+    });
+    queues.map(f64::from).sum()
 }
 
 async fn change(node: &Node, number: u64) {
