@@ -26,6 +26,10 @@ use crate::{ConnectionLimits, origin};
 /// can't tell whether the request was handled. Within this time the request is still
 /// handled, and the response announces the close.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(250);
+/// The most bytes that the kernel queues for a connection before it can send them. Without this limit, a client that
+/// doesn't read takes megabytes of the kernel's memory. Bytes in flight don't count, so distant clients keep their throughput.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 64 << 10;
 
 /// Serves a connection until the client or the server closes it, or a timeout passes.
 pub async fn serve_connection<H: Handler>(
@@ -38,6 +42,8 @@ pub async fn serve_connection<H: Handler>(
 ) {
     // Responses are written in one piece, so Nagle's algorithm would only delay them.
     let _ = stream.set_nodelay(true);
+    #[cfg(target_os = "linux")]
+    let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
     let stream = match &service.certificate {
         None => ClientStream::Left(stream),
         // Boxed, so that connections without TLS need no memory for a handshake.

@@ -133,6 +133,27 @@ async fn client_that_does_not_read_is_disconnected() {
     assert_eq!(server.stop().await.aborted, 0);
 }
 
+/// The kernel queued megabytes for each such client. Copying them delayed the other clients.
+#[tokio::test]
+async fn client_that_does_not_read_gets_few_responses() {
+    let service = FakeService::new();
+    service.on_query(|_| async { Ok(vec![b' '; 100_000]) });
+    let server = Server::ingress(&service, with(short_timeouts())).await;
+    let mut client = Client::connect(server.address).await;
+    let request = "GET /entities/cart/1/total HTTP/1.1\r\nhost: localhost\r\n\r\n";
+    client.send(request.repeat(50)).await;
+    // Sending fails when the server has closed the connection.
+    for attempt in 0.. {
+        assert!(attempt < 600, "the connection is still open");
+        if !client.try_send(request).await {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    let queries = service.queries().len();
+    assert!((1..10).contains(&queries), "{queries}");
+}
+
 #[tokio::test]
 async fn connection_beyond_limit_gets_503() {
     let service = FakeService::new();
