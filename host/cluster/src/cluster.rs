@@ -287,7 +287,8 @@ impl Cluster {
             }
         };
         let stop_views = tokio::time::timeout(STOP_TIMEOUT, self.0.views.stop());
-        if tokio::join!(stop_views, stop_transport).0.is_err() {
+        let (views_stopped, ()) = tokio::join!(stop_views, stop_transport);
+        if views_stopped.is_err() {
             tracing::warn!("the databases of views were not closed in time; no rows are lost");
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::{runtime::Handle, task::JoinError};
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 
 /// Owns a value for an async task. The value is changed and dropped on a blocking thread, also if the task is aborted.
 ///
@@ -11,14 +11,19 @@ use tokio_util::task::TaskTracker;
 pub struct BlockingHandle<T: Send + 'static> {
     /// `None` only while the handle is dropped.
     value: Option<Arc<Mutex<T>>>,
-    tasks: TaskTracker,
+    /// Keeps the tracker from being empty while no blocking task has the value.
+    token: TaskTrackerToken,
     runtime: Handle,
 }
 
 impl<T: Send + 'static> BlockingHandle<T> {
-    /// Creates a handle. `tasks` tracks the blocking work, including the drop of the value.
-    pub fn new(value: T, tasks: TaskTracker) -> Self {
-        Self { value: Some(Arc::new(Mutex::new(value))), tasks, runtime: Handle::current() }
+    /// Creates a handle. `tasks` is not empty until the value is dropped.
+    pub fn new(value: T, tasks: &TaskTracker) -> Self {
+        Self {
+            value: Some(Arc::new(Mutex::new(value))),
+            token: tasks.token(),
+            runtime: Handle::current(),
+        }
     }
 
     /// Runs a function with the value on a blocking thread.
@@ -30,23 +35,23 @@ impl<T: Send + 'static> BlockingHandle<T> {
         work: impl FnOnce(&mut T) -> R + Send + 'static,
     ) -> Result<R, JoinError> {
         let value = Arc::clone(self.value());
-        self.tasks.spawn_blocking(move || work(&mut lock(&value))).await
+        self.token.task_tracker().spawn_blocking(move || work(&mut lock(&value))).await
     }
 
-    /// Returns the value, for methods that don't block. Waits for the function of a cancelled [`Self::run`].
+    /// Returns the value on the calling thread. The caller must not block, and must not have cancelled a [`Self::run`].
     pub fn get(&self) -> MutexGuard<'_, T> {
         lock(self.value())
     }
 
     fn value(&self) -> &Arc<Mutex<T>> {
-        self.value.as_ref().expect("the handle is not being dropped")
+        self.value.as_ref().expect("only `drop` takes the value")
     }
 }
 
 impl<T: Send + 'static> Drop for BlockingHandle<T> {
     fn drop(&mut self) {
         let value = self.value.take();
-        self.tasks.spawn_blocking_on(move || drop(value), &self.runtime);
+        self.token.task_tracker().spawn_blocking_on(move || drop(value), &self.runtime);
     }
 }
 
@@ -73,9 +78,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn value_is_dropped_by_a_tracked_blocking_task() {
+    async fn tracker_waits_until_a_blocking_thread_drops_the_value() {
         let (tasks, (sender, dropped_by)) = (TaskTracker::new(), mpsc::channel());
-        drop(BlockingHandle::new(DropReporter(sender), tasks.clone()));
+        let handle = BlockingHandle::new(DropReporter(sender), &tasks);
+        assert!(!tasks.is_empty());
+        drop(handle);
         tasks.close();
         tasks.wait().await;
         assert_ne!(dropped_by.try_recv().expect("dropped"), thread::current().id());

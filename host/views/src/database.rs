@@ -103,8 +103,8 @@ pub enum DatabaseError {
     /// The same events can be applied later.
     #[error("the database can't be changed: {0}")]
     Storage(rusqlite::Error),
-    /// Another writer has changed the database since it was opened, for example the previous process of the
-    /// node, while it stopped. The database has to be opened again.
+    /// Another writer has changed the database since it was opened. After a restart, the node's previous
+    /// process may still commit a transaction. The database has to be opened again.
     #[error("the database was changed by another writer")]
     ChangedByOther,
     /// The view ignores too many entities.

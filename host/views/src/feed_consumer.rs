@@ -145,10 +145,10 @@ impl FeedConsumer {
             self.announce(&database.get(), &read);
             if behind.is_empty() && !progress.borrow().is_complete {
                 // Fails if the runtime is shutting down.
-                let Ok(stored) = database.run(|database| database.set_complete()).await else {
+                let Ok(result) = database.run(|database| database.set_complete()).await else {
                     return;
                 };
-                if let Err(error) = stored {
+                if let Err(error) = result {
                     // The view is complete all the same, and would only wait after a restart.
                     tracing::warn!(%error, "the state of a view can't be stored");
                 }
@@ -182,8 +182,8 @@ async fn apply(
     let pages = Arc::new(pages);
     let (mut from, mut delay) = (0, RETRY_DELAY_MIN);
     loop {
-        let applied = Arc::clone(&pages);
-        let work = database.run(move |database| database.apply(&applied, from));
+        let pages = Arc::clone(&pages);
+        let work = database.run(move |database| database.apply(&pages, from));
         // Fails if SQLite's binding panics, or the runtime is shutting down.
         let done = work.await.inspect_err(|error| request_rebuild(progress, error.to_string()));
         match done.map_err(|_| End::Return)? {

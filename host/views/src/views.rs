@@ -107,9 +107,7 @@ struct ViewCopy {
 
 impl Drop for ViewCopy {
     fn drop(&mut self) {
-        self.is_stopped.store(true, Ordering::Relaxed);
-        self.task.abort();
-        self.queries.retire_processes();
+        self.stop();
     }
 }
 
@@ -318,7 +316,10 @@ impl Views {
 
     /// Stops all copies, and waits until their databases are closed. [`Self::run`] must have ended.
     pub async fn stop(&self) {
-        self.lock().clear();
+        for Copies { serving, next, .. } in std::mem::take(&mut *self.lock()).into_values() {
+            // Dropping is not enough: running queries share the copy.
+            serving.into_iter().chain(next).for_each(|copy| copy.stop());
+        }
         self.tasks.close();
         self.tasks.wait().await;
     }
@@ -434,6 +435,12 @@ impl Copies {
 }
 
 impl ViewCopy {
+    fn stop(&self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        self.task.abort();
+        self.queries.retire_processes();
+    }
+
     fn needs_rebuild(&self) -> bool {
         self.progress.borrow().needs_rebuild || self.damage.get().is_some()
     }
@@ -527,7 +534,7 @@ impl CopyTask {
                 tracing::error!(%error, %directory, "a directory can't be created");
             }
             let database = ViewDatabase::open(&path, &sql, &definition, is_stopped, planted_bug)?;
-            Ok(BlockingHandle::new(database, tasks))
+            Ok(BlockingHandle::new(database, &tasks))
         };
         // Fails if the runtime is shutting down.
         self.tasks.spawn_blocking(open).await.unwrap_or(Err(DatabaseError::Stopped))

@@ -111,6 +111,11 @@ async fn stopped_node_has_no_open_files() {
         assert!(!open_files().is_empty());
         node.stop().await;
         assert_eq!(open_files(), [] as [PathBuf; 0]);
+        // This stop may fall into the opening of the database.
+        let node = Node::start(&path, &feeds, 1, SUMS);
+        tokio::time::sleep(Duration::from_micros(count * 300)).await;
+        node.stop().await;
+        assert_eq!(open_files(), [] as [PathBuf; 0]);
     }
 }
 
