@@ -26,7 +26,7 @@ use crate::{ConnectionLimits, origin};
 /// can't tell whether the request was handled. Within this time the request is still
 /// handled, and the response announces the close.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(250);
-/// The most bytes that the kernel queues for a connection before it can send them. Without this limit, a client that
+/// The most unsent bytes that the kernel queues for a connection. Without this limit, a client that
 /// doesn't read takes megabytes of the kernel's memory. Bytes in flight don't count, so distant clients keep their throughput.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 64 << 10;

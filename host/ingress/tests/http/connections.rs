@@ -133,7 +133,7 @@ async fn client_that_does_not_read_is_disconnected() {
     assert_eq!(server.stop().await.aborted, 0);
 }
 
-/// The kernel queued megabytes for each such client. Copying them delayed the other clients.
+/// The kernel queued megabytes for each client that didn't read. Copying these bytes delayed the other clients.
 #[tokio::test]
 async fn client_that_does_not_read_gets_few_responses() {
     let service = FakeService::new();
