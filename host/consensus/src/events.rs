@@ -35,6 +35,7 @@ pub(crate) enum Leadership {
 pub(crate) struct EventPublisher {
     events: Arc<dyn ConsensusEvents>,
     leading_terms: Vec<watch::Sender<Option<Term>>>,
+    commit_changes: Vec<watch::Sender<()>>,
     applied: Vec<watch::Sender<LogIndex>>,
     tasks: mpsc::UnboundedSender<Task>,
 }
@@ -48,7 +49,8 @@ impl EventPublisher {
         let all = || partitions.all_and_metadata();
         let leading_terms = all().map(|_| watch::Sender::default()).collect();
         let applied = all().map(|_| watch::Sender::default()).collect();
-        Self { events, leading_terms, applied, tasks }
+        let commit_changes = all().map(|_| watch::Sender::default()).collect();
+        Self { events, leading_terms, commit_changes, applied, tasks }
     }
 
     /// The term in which this node leads a partition, if it does.
@@ -57,6 +59,11 @@ impl EventPublisher {
         partition: PartitionId,
     ) -> Option<&watch::Sender<Option<Term>>> {
         self.leading_terms.get(usize::from(partition.get()))
+    }
+
+    /// Changes when a partition's commit index grows.
+    pub(crate) fn commit_changes(&self, partition: PartitionId) -> Option<&watch::Sender<()>> {
+        self.commit_changes.get(usize::from(partition.get()))
     }
 
     /// The last index that is applied to a partition's store.
@@ -87,6 +94,10 @@ impl JournalObserver for EventPublisher {
     fn applied(&self, partition: PartitionId, through: LogIndex) {
         if let Some(applied) = self.applied_index(partition) {
             applied.send_replace(through);
+        }
+        // An installed snapshot advances the commit index, and is reported only here.
+        if let Some(commit_changes) = self.commit_changes(partition) {
+            let _ = commit_changes.send(());
         }
         self.events.applied(partition, through);
     }

@@ -57,7 +57,10 @@ impl Replica {
     ) -> Result<Self, ConsensusError> {
         let throttle = context.snapshot_throttle.clone();
         let clients = ReplicaClients::new(log.clone(), context.transport.clone(), throttle);
-        let log_storage = LogStorage { log: log.clone(), planted_bug };
+        let commit_changes =
+            context.events.commit_changes(log.partition()).expect("a partition of this journal");
+        let log_storage =
+            LogStorage { log: log.clone(), commit_changes: commit_changes.clone(), planted_bug };
         let state_machine = StateMachine(log.clone());
         let raft = Raft::new(context.node, config, clients.clone(), log_storage, state_machine);
         let raft = raft.await.map_err(|error| ConsensusError::Group {

@@ -135,7 +135,8 @@ async fn elect_single_node(replica: &Replica) -> Result<(), ConsensusError> {
 /// because the store may lack the latest membership.
 async fn status_from_journal(log: PartitionLog) -> GroupStatus {
     let (partition, state) = (log.partition(), log.state());
-    let mut log_storage = LogStorage { log: log.clone(), planted_bug: None };
+    let mut log_storage =
+        LogStorage { log: log.clone(), commit_changes: Default::default(), planted_bug: None };
     let mut state_machine = StateMachine(log);
     let membership =
         StorageHelper::new(&mut log_storage, &mut state_machine).get_membership().await;

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use stead_api::{
     DeadLetter, EntitySnapshot, EventPage, FeedEvent, FeedPage, FeedQuery, StoredEvent,
 };
-use stead_journal::{FeedFilter, FeedLimits, JournalError, StoreReader};
+use stead_journal::{FeedLimits, JournalError, StoreReader};
 use stead_model::{Address, EntityId, EntityType, OutgoingRequest, SequenceNumber, SubscriptionId};
 
 use crate::causes;
@@ -46,24 +46,21 @@ fn stored_event(address: &Address, event: stead_journal::StoredEvent) -> StoredE
     }
 }
 
-/// Events of the partition in the order of its log. `None` if the position was lost with a quorum.
-pub(crate) fn feed(
-    store: &StoreReader,
-    query: &FeedQuery,
-) -> Result<Option<FeedPage>, JournalError> {
-    let filter = FeedFilter { types: query.types.clone() };
+/// The most events and bytes that a query of a feed gets.
+pub(crate) fn feed_limits(query: &FeedQuery) -> FeedLimits {
     let count_max = usize::try_from(query.count_max).unwrap_or(usize::MAX);
     let bytes_max = usize::try_from(query.bytes_max).unwrap_or(usize::MAX).min(PAGE_BYTES_MAX);
-    let Some(page) = store.feed(query.after, &filter, FeedLimits::new(count_max, bytes_max))?
-    else {
-        return Ok(None);
-    };
+    FeedLimits::new(count_max, bytes_max)
+}
+
+/// Converts the journal's page of a feed to the API's.
+pub(crate) fn feed_page(page: stead_journal::FeedPage) -> FeedPage {
     let events = page.events.into_iter().map(|event| FeedEvent {
         position: event.position,
         event: stored_event(&event.address, event.event),
         address: event.address,
     });
-    Ok(Some(FeedPage { events: events.collect(), position: page.position, is_last: page.is_last }))
+    FeedPage { events: events.collect(), position: page.position, is_last: page.is_last }
 }
 
 /// The latest snapshot of the entity's present incarnation.

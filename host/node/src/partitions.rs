@@ -15,7 +15,7 @@ use stead_api::{
     EntityTimer, EventPage, FeedPage, FeedQuery, SubscriptionStatus, TracedCommand,
 };
 use stead_consensus::Consensus;
-use stead_journal::{JournalError, StoreReader};
+use stead_journal::{FeedFilter, JournalError, StoreReader};
 use stead_model::{
     Address, Command, DeployedSubscription, EffectId, EntityId, EntityRequest, EntityType, Message,
     PartitionCount, PartitionId, Query, RequestId, SubscriptionId, TimestampMs, TraceId,
@@ -422,15 +422,12 @@ impl<G: ActorGuests> Partitions<G> {
     pub async fn feed(&self, mut query: FeedQuery) -> Result<Option<FeedPage>, CallError> {
         let wait_ms = query.wait_ms.min(WAIT_MS_MAX);
         let deadline = Instant::now() + Duration::from_millis(wait_ms);
-        let (consensus, partition) = (&self.0.consensus, query.partition);
-        self.actor(partition)?;
-        let mut applied = consensus.applied(partition);
+        self.actor(query.partition)?;
+        let mut commit_changes = self.0.consensus.commit_changes(query.partition);
         let mut delay = Duration::ZERO;
         loop {
-            applied.borrow_and_update();
-            let read_query = query.clone();
-            let read = move |store: &StoreReader| entity_reader::feed(store, &read_query);
-            let Some(page) = self.read(partition, read).await? else { return Ok(None) };
+            commit_changes.mark_unchanged();
+            let Some(page) = self.read_feed(&query).await? else { return Ok(None) };
             if !page.events.is_empty() || Instant::now() >= deadline || self.is_stopping() {
                 return Ok(Some(page));
             }
@@ -439,11 +436,26 @@ impl<G: ActorGuests> Partitions<G> {
                 // Many readers may wait, and most entries may have no event for them.
                 tokio::time::sleep_until((Instant::now() + delay).min(deadline)).await;
                 delay = FEED_DELAY;
-                consensus.apply_next(partition);
                 // After the timeout, the last page is read again and returned.
-                let _ = tokio::time::timeout_at(deadline, applied.changed()).await;
+                let _ = tokio::time::timeout_at(deadline, commit_changes.changed()).await;
             }
         }
+    }
+
+    /// Reads committed events: from the log in memory if possible, and otherwise from the store.
+    async fn read_feed(&self, query: &FeedQuery) -> Result<Option<FeedPage>, CallError> {
+        let FeedQuery { partition, after, .. } = *query;
+        let filter = FeedFilter { types: query.types.clone() };
+        let limits = entity_reader::feed_limits(query);
+        if let Some(page) = self.0.consensus.cached_feed(partition, after, &filter, limits) {
+            // Otherwise a reader of many pages would never yield its thread.
+            tokio::task::consume_budget().await;
+            return Ok(Some(entity_reader::feed_page(page)));
+        }
+        let read = move |store: &StoreReader| {
+            Ok(store.feed(after, &filter, limits)?.map(entity_reader::feed_page))
+        };
+        self.read(partition, read).await
     }
 
     /// Returns the commands in some partitions that belong to one of the traces.

@@ -2,8 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use stead_journal::{JournalError, JournalStatus, LogState, StoreReader};
-use stead_model::{Entry, EntryId, LogIndex, PartitionId};
+use stead_journal::{
+    FeedFilter, FeedLimits, FeedPage, JournalError, JournalStatus, LogState, StoreReader,
+};
+use stead_model::{Entry, EntryId, FeedPosition, LogIndex, PartitionId};
 use tokio::sync::watch;
 
 use super::Consensus;
@@ -86,12 +88,38 @@ impl Consensus {
         }
     }
 
+    /// Reads the end of a partition's feed from memory; see [`stead_journal::PartitionLog::cached_feed`].
+    #[must_use]
+    pub fn cached_feed(
+        &self,
+        partition: PartitionId,
+        after: FeedPosition,
+        filter: &FeedFilter,
+        limits: FeedLimits,
+    ) -> Option<FeedPage> {
+        self.0.context.journal.log(partition).cached_feed(after, filter, limits)
+    }
+
     /// Retains each partition's log after an index, as for a lagging replica.
     pub fn retain_log_for_backup(&self, copied: BTreeMap<PartitionId, LogIndex>) {
         self.0.context.backup.send_replace(Some(BackupPositions {
             copied,
             reported_at: tokio::time::Instant::now(),
         }));
+    }
+
+    /// Returns a channel that changes when a partition's commit index grows.
+    ///
+    /// # Panics
+    /// If there is no such partition.
+    #[must_use]
+    pub fn commit_changes(&self, partition: PartitionId) -> watch::Receiver<()> {
+        self.0
+            .context
+            .events
+            .commit_changes(partition)
+            .expect("a partition of this journal")
+            .subscribe()
     }
 
     /// Watches the last index that is applied to a partition's store.

@@ -13,7 +13,7 @@ use openraft::{
 };
 use stead_journal::{PartitionLog, WriteCallback};
 use stead_model::{EntryId, LogIndex, PartitionId};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::{
     entry::LogEntry,
@@ -30,6 +30,8 @@ pub const ENTRIES_BYTES_MAX: u64 = 4 << 20;
 #[derive(Clone)]
 pub(crate) struct LogStorage {
     pub(crate) log: PartitionLog,
+    /// Notifies readers of new committed entries.
+    pub(crate) commit_changes: watch::Sender<()>,
     pub(crate) planted_bug: Option<PlantedBug>,
 }
 
@@ -155,6 +157,8 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         if let Some(committed) = committed {
             self.log.commit(entry_id(&committed).index);
+            // Unlike `send_replace`, this costs almost nothing without readers.
+            let _ = self.commit_changes.send(());
         }
         Ok(())
     }
@@ -241,7 +245,7 @@ mod tests {
         let opened = Journal::open_simulated(disk, options, Arc::new(Manual), Arc::new(Manual));
         let (journal, _) = opened.expect("a journal");
         let log = journal.log(PartitionId(0));
-        (journal, LogStorage { log, planted_bug: None })
+        (journal, LogStorage { log, commit_changes: watch::Sender::default(), planted_bug: None })
     }
 
     /// Otherwise a node could vote twice in a term, before and after a power loss.

@@ -3,6 +3,7 @@
 mod applier;
 mod checkpointer;
 mod identity;
+mod log_feed;
 mod partition_log;
 mod recovery;
 mod replay;

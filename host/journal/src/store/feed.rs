@@ -10,11 +10,7 @@ use super::{
     reader::{self, StoredEvent},
     tables,
 };
-use crate::format::{
-    Kind,
-    store::{OutcomeRow, StateRow},
-    unseal,
-};
+use crate::format::{Kind, store::StateRow, unseal};
 
 /// How much of a feed is read at once. At least one event is returned if there is one in the searched entries.
 #[derive(Debug, Clone, Copy)]
@@ -33,6 +29,11 @@ impl FeedLimits {
     pub fn new(events: usize, bytes: usize) -> Self {
         Self { events, bytes, entries: 10_000 }
     }
+
+    /// Whether a page with this number and size of events is too large. A single event may exceed `bytes`.
+    pub(crate) fn is_exceeded(self, events: usize, bytes: usize) -> bool {
+        events > self.events || (bytes > self.bytes && events > 1)
+    }
 }
 
 /// Selects events of a feed.
@@ -43,12 +44,8 @@ pub struct FeedFilter {
 }
 
 impl FeedFilter {
-    fn accepts(&self, outcome: &OutcomeRow<'_>) -> bool {
-        self.types.is_empty()
-            || self
-                .types
-                .iter()
-                .any(|entity_type| entity_type.as_str() == outcome.address.entity_type)
+    pub(crate) fn accepts(&self, entity_type: &str) -> bool {
+        self.types.is_empty() || self.types.iter().any(|selected| selected.as_str() == entity_type)
     }
 }
 
@@ -70,7 +67,7 @@ pub struct FeedPage {
     pub events: Vec<FeedEvent>,
     /// Where to continue.
     pub position: FeedPosition,
-    /// Whether the store has no further events at present.
+    /// Whether there are no further events at present.
     pub is_last: bool,
 }
 
@@ -102,7 +99,7 @@ pub(super) fn read(
         let mut number = 0;
         for outcome in row.outcomes {
             let sequences = outcomes::events_of(&outcome);
-            if !filter.accepts(&outcome) || number + outcome.events <= skipped {
+            if !filter.accepts(outcome.address.entity_type) || number + outcome.events <= skipped {
                 number += outcome.events;
                 continue;
             }
@@ -124,13 +121,10 @@ pub(super) fn read(
                 let Some(sealed) = events.get((ordinal, sequence))? else { continue };
                 let event = reader::decode_event(&address, ordinal, sequence, sealed.value())?;
                 let event = reader::stored_event(sequence, &event, Some(cause.clone()));
-                let size = event.name.len() + event.body.len();
-                if page.events.len() >= limits.events
-                    || (bytes + size > limits.bytes && !page.events.is_empty())
-                {
+                bytes += event.name.len() + event.body.len();
+                if limits.is_exceeded(page.events.len() + 1, bytes) {
                     return Ok(Some(page));
                 }
-                bytes += size;
                 page.position = FeedPosition { entry, number };
                 let (position, address) = (page.position, address.clone());
                 page.events.push(FeedEvent { position, address, event });

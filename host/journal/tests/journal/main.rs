@@ -10,6 +10,7 @@ mod crash_points;
 mod failed_partition;
 mod golden_journals;
 mod log_compaction;
+mod log_feed;
 mod messages;
 mod outcomes;
 mod parked_events;

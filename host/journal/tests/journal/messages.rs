@@ -68,6 +68,15 @@ impl Harness {
 
     /// Applies an entry with these items.
     pub(crate) fn apply(&mut self, items: Vec<Item>) {
+        let index = self.append(items).index;
+        let log = self.journal.log(PARTITION);
+        log.commit(index);
+        while self.journal.step(BackgroundTask::Apply, Duration::ZERO) == StepResult::Done {}
+        assert_eq!(log.applied().index, index);
+    }
+
+    /// Appends an entry with these items, and doesn't commit it.
+    pub(crate) fn append(&mut self, items: Vec<Item>) -> EntryId {
         self.last += 1;
         let entry = Entry {
             partition: PARTITION,
@@ -79,9 +88,7 @@ impl Harness {
         let log = self.journal.log(PARTITION);
         log.append(&[Arc::new(entry)], stead_journal::WriteCallback::none()).expect("appended");
         self.journal.step(BackgroundTask::WriteLog, Duration::ZERO);
-        log.commit(LogIndex(self.last));
-        while self.journal.step(BackgroundTask::Apply, Duration::ZERO) == StepResult::Done {}
-        assert_eq!(log.applied().index.get(), self.last);
+        log.state().last
     }
 
     fn effects(&self, after: EffectId, count_max: usize) -> Vec<(EffectId, Vec<u8>)> {

@@ -19,14 +19,14 @@ fn address(text: &str) -> Address {
 
 /// Builds outcomes of several entities.
 #[derive(Default)]
-struct Outcomes {
+pub(crate) struct Outcomes {
     last: BTreeMap<String, u64>,
     requests: u128,
 }
 
 impl Outcomes {
     /// The outcome of a client's command that records some events.
-    fn next(&mut self, entity: &str, events: u64) -> OutcomeItem {
+    pub(crate) fn next(&mut self, entity: &str, events: u64) -> OutcomeItem {
         let last = self.last.entry(entity.to_owned()).or_default();
         let first = *last + 1;
         *last += events;
