@@ -24,7 +24,7 @@ pub struct ConnectionActivity {
     epoch: Instant,
     /// Requests whose response is not written yet.
     active_requests: AtomicU32,
-    /// When the last request ended.
+    /// When the last request ended, or a blocked write continued.
     idle_since: AtomicU64,
     /// When the first byte of an incomplete request head arrived, or [`NEVER`].
     head_since: AtomicU64,
@@ -94,6 +94,7 @@ impl ConnectionActivity {
         if some {
             if self.write_blocked_since.load(Ordering::Relaxed) != NEVER {
                 self.write_blocked_since.store(NEVER, Ordering::Relaxed);
+                self.idle_since.store(self.now(), Ordering::Relaxed);
             }
         } else if self.write_blocked_since.load(Ordering::Relaxed) == NEVER {
             self.write_blocked_since.store(self.now(), Ordering::Relaxed);
@@ -149,7 +150,8 @@ impl ConnectionActivity {
         if stalled.is_some_and(|moment| since(moment) >= limits.write_stall()) {
             return TimeoutAction::Close("the client does not read its responses");
         }
-        if self.has_active_request() {
+        // A request ends when hyper has buffered its response. A slow client reads that response long afterwards.
+        if self.has_active_request() || stalled.is_some() {
             return TimeoutAction::CheckAgain(interval);
         }
         let head = self.head_since.load(Ordering::Relaxed);

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use stead_ingress::{ConnectionLimits, IngressOptions};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::support::{Client, FakeService, Server, get, post};
 
@@ -131,6 +132,26 @@ async fn client_that_does_not_read_is_disconnected() {
     }
     assert!(whole < 50, "no more is written than the sockets' buffers hold");
     assert_eq!(server.stop().await.aborted, 0);
+}
+
+/// The idle timeout began when the server had the whole response, and ended the download of a slow client.
+#[tokio::test]
+async fn slow_client_gets_its_whole_response() {
+    const BYTES: usize = 2 << 20;
+    let service = FakeService::new();
+    service.on_query(|_| async { Ok(vec![b' '; BYTES]) });
+    let limits = ConnectionLimits { write_stall_ms_max: 30_000, ..short_timeouts() };
+    let duration = Duration::from_millis(2 * (limits.idle_ms_max + limits.head_ms_max));
+    let server = Server::ingress(&service, with(limits)).await;
+    let mut stream = tokio::net::TcpStream::connect(server.address).await.expect("a connection");
+    let request = "GET /entities/cart/1/total HTTP/1.1\r\nhost: localhost\r\n\r\n";
+    stream.write_all(request.as_bytes()).await.expect("sent");
+    let mut part = vec![0; BYTES / 32];
+    for nth in 0..32 {
+        tokio::time::sleep(duration / 16).await;
+        let read = stream.read_exact(&mut part).await;
+        assert!(read.is_ok(), "part {nth}: {read:?}");
+    }
 }
 
 /// The kernel queued megabytes for each client that didn't read. Copying these bytes delayed the other clients.
