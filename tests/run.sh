@@ -3,8 +3,8 @@
 #
 # Installs what it needs besides Rust: two compilation targets, cargo-component (once; about three
 # minutes on two cores), Python packages that check deploy/, the compilers and clients of
-# tools.sh, and Debian packages for network namespaces. The latter need root, and so do the tests of
-# cut networks. STEAD_NO_NAMESPACES=1 skips them.
+# tools.sh, the linters of lint.sh, and Debian packages for network namespaces. The latter need root, and
+# so do the tests of cut networks. STEAD_NO_NAMESPACES=1 skips them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
@@ -85,6 +85,7 @@ unformatted=$(gofmt -l guest-sdk/go samples/*/*.go tests/guests/*/*.go)
 [ -z "$unformatted" ] || { echo "run gofmt -w $unformatted" >&2; exit 1; }
 
 step "lints"
+bash tests/lint.sh
 cargo clippy --workspace --all-targets --locked -- --deny warnings
 # The product lacks the features that tests enable. That of tokio stays, so that dependencies are checked once.
 cargo clippy --package stead --features tokio/test-util --locked -- --deny warnings
