@@ -1,0 +1,1 @@
+"""Runs a scenario against Stead on the Kubernetes of the fixture."""

@@ -1,0 +1,53 @@
+"""The data set of tests/flights goes through the Service, while one rollout follows the other."""
+
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+from .. import admin, client, kubernetes, paths
+from ..cluster import Cluster
+from ..kubernetes import with_port
+from ..steps import ScenarioError, log
+
+SECONDS_MAX = 1800
+
+
+def run(cluster: Cluster) -> None:
+    """check.py repeats no request, and compares the view with its own sums."""
+    cluster.start_machines(3)
+    cluster.create()
+    for sample in ("sensor", "incident"):
+        component = paths.inputs() / f"stead_sample_{sample}.wasm"
+        manifest = paths.ROOT / f"samples/{sample}/entity.toml"
+        cluster.admin.stead(cluster.pods()[0], "deploy", component, "--manifest", manifest)
+    with ThreadPoolExecutor(1) as background:
+        check = background.submit(_check, cluster, _add_admin_service())
+        rollouts = 0
+        while not check.done():
+            cluster.roll_out()
+            rollouts += 1
+        log(f"RESULT {rollouts} rollouts began meanwhile")
+        check.result()
+
+
+def _add_admin_service() -> str:
+    """check.py needs an address of the admin API that outlives the pods."""
+    spec = {"selector": {"app.kubernetes.io/name": "stead"}, "ports": [{"port": admin.PORT}]}
+    kubernetes.apply({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "stead-admin"}, "spec": spec})
+    return kubernetes.service_address("stead-admin")
+
+
+def _check(cluster: Cluster, admin_address: str) -> None:
+    ingress = with_port(kubernetes.service_address("stead"), client.PORT)
+    done = subprocess.run(
+        [sys.executable, paths.ROOT / "tests/flights/check.py", paths.inputs() / "flights", cluster.admin.program],
+        env={**cluster.admin.environment(admin_address), "STEAD_INGRESS": f"http://{ingress}"},
+        capture_output=True,
+        text=True,
+        timeout=SECONDS_MAX,
+        check=False,
+    )
+    for line in done.stdout.splitlines():
+        log(f"RESULT {line}")
+    if done.returncode != 0:
+        raise ScenarioError(f"tests/flights/check.py failed: {done.stderr}")
