@@ -92,6 +92,7 @@ cargo clippy --package stead --features tokio/test-util --locked -- --deny warni
 (cd samples && cargo clippy --workspace --all-targets --locked -- --deny warnings)
 
 step "documentation"
+python3 tests/docs.py
 RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked
 
 step "build"
