@@ -205,22 +205,22 @@ extern crate self as stead_sdk;
 
 /// Compiles the examples of a guide.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/messages.md")]
+#[doc = include_str!("../../../docs/guides/messages.md")]
 struct MessagesGuide;
 
 /// Compiles the examples of a guide.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/http-requests.md")]
+#[doc = include_str!("../../../docs/guides/http-requests.md")]
 struct HttpRequestsGuide;
 
 /// Compiles the examples of a guide.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/subscriptions.md")]
+#[doc = include_str!("../../../docs/guides/subscriptions.md")]
 struct SubscriptionsGuide;
 
 /// Compiles the examples of a guide.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/workflows.md")]
+#[doc = include_str!("../../../docs/guides/workflows.md")]
 struct WorkflowsGuide;
 
 mod active_entity;

@@ -1,4 +1,4 @@
-//! Runs the code blocks of the README and of all guides, as a reader would.
+//! Runs the code blocks of the README and of all pages in `docs/`, as a reader would.
 //!
 //! - An `sh` block is run. If a `text` block follows, the commands are repeated until they print that text, in which `…`
 //!   stands for anything.
@@ -22,8 +22,18 @@ use super::{
     languages::projects::{shell, succeed},
 };
 
-/// The documents with indented commands. These install tools, run the tests themselves, or need Kubernetes.
-const NOT_RUN: [(&str, usize); 2] = [("README.md", 4), ("deploying.md", 5)];
+/// The pages and directories with indented commands. These install or build Stead, run tests or benchmarks, or need
+/// Kubernetes.
+const NOT_RUN: [&str; 5] = [
+    "docs/internals",
+    "docs/operating/handover.md",
+    "docs/operating/kubernetes.md",
+    "docs/operating/memory.md",
+    "docs/start/install.md",
+];
+
+/// The page that starts its own nodes.
+const TUTORIAL: &str = "docs/start/tutorial.md";
 
 /// HTTP errors fail a block, and endless commands are ended. New projects use the samples' versions of crates.
 const SHELL_FUNCTIONS: &str = r#"
@@ -49,9 +59,13 @@ type Block<'a> = (&'a str, &'a str);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guides_work_as_printed() {
-    for path in guides() {
+    for path in pages(&root().join("docs")).into_iter().filter(|path| !path.ends_with(TUTORIAL)) {
         let text = std::fs::read_to_string(&path).expect("a guide");
         let fixture = Fixture::new();
+        if blocks(&text).all(|(language, _)| language != "sh") {
+            blocks(&text).for_each(|block| check_source(&path, fixture.path(), block));
+            continue;
+        }
         let node = fixture.start(&[FEW_PARTITIONS]).await;
         for name in ["account", "cart", "transfer"].into_iter().filter(|name| text.contains(name)) {
             sample::deploy(&node, name, Build::CargoTarget).await;
@@ -74,20 +88,22 @@ async fn guides_work_as_printed() {
     }
 }
 
-/// The README starts its own nodes on the default ports, so it gets namespaces of its own.
+/// The tutorial starts its own nodes on the default ports, so it gets namespaces of its own.
 #[test]
-fn readme_works_as_printed() {
+fn readme_and_tutorial_work_as_printed() {
     if std::env::var("STEAD_NO_NAMESPACES").is_ok_and(|value| value == "1") {
         return;
     }
-    let (path, fixture) = (root().join("README.md"), Fixture::new());
+    let fixture = Fixture::new();
     let mut example = String::new();
     let mut script = format!("ip link set lo up{SHELL_FUNCTIONS}");
-    for block in blocks(&std::fs::read_to_string(&path).expect("the README")) {
-        match block {
-            ("sh", code) => script += code,
-            ("rust", code) => example = code.to_owned(),
-            _ => check_source(&path, fixture.path(), block),
+    for path in [root().join("README.md"), root().join(TUTORIAL)] {
+        for block in blocks(&std::fs::read_to_string(&path).expect("a page")) {
+            match block {
+                ("sh", code) => script += code,
+                ("rust", code) => example = code.to_owned(),
+                _ => check_source(&path, fixture.path(), block),
+            }
         }
     }
     script += &format!(
@@ -100,23 +116,21 @@ fn readme_works_as_printed() {
 
 #[test]
 fn only_known_commands_are_not_run() {
-    for path in guides().chain([root().join("README.md")]) {
+    let mut paths = pages(&root().join("docs"));
+    paths.retain(|path| !NOT_RUN.iter().any(|known| path.starts_with(root().join(known))));
+    for path in paths {
         let text = std::fs::read_to_string(&path).expect("a guide");
-        let indented = text
-            .split("```")
-            .step_by(2)
-            .flat_map(str::lines)
-            .filter(|line| line.starts_with("    "));
-        let known =
-            NOT_RUN.iter().find(|(name, _)| path.ends_with(name)).map_or(0, |(_, lines)| *lines);
-        assert_eq!(indented.count(), known, "{}", path.display());
+        let indented =
+            text.split("```").step_by(2).flat_map(str::lines).find(|line| line.starts_with("    "));
+        assert_eq!(indented, None, "{}", path.display());
     }
 }
 
-fn guides() -> impl Iterator<Item = PathBuf> {
-    std::fs::read_dir(root().join("docs"))
-        .expect("the guides")
-        .map(|entry| entry.expect("a file").path())
+/// The pages in a directory and its subdirectories.
+fn pages(directory: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(directory).expect("a directory of pages");
+    let paths = entries.map(|entry| entry.expect("a file").path());
+    paths.flat_map(|path| if path.is_dir() { pages(&path) } else { vec![path] }).collect()
 }
 
 fn blocks(text: &str) -> impl Iterator<Item = Block<'_>> {

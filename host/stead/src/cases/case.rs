@@ -1,4 +1,4 @@
-//! The format of test cases. `docs/testing.md` describes it for users.
+//! The format of test cases. `docs/guides/testing.md` describes it for users.
 
 use std::{collections::BTreeMap, path::Path};
 

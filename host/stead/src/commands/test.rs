@@ -15,7 +15,7 @@ use crate::{
 /// Build a project, and run its test cases in the sandbox.
 ///
 /// A case has given events, requests and their expected results, as JSON. After each request, a replay and a restored
-/// snapshot must lead to the same state. docs/testing.md describes the format.
+/// snapshot must lead to the same state. docs/guides/testing.md describes the format.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Project directory or component file

@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn manifests_in_the_guide_of_webhooks_are_valid() {
-        let guide = include_str!("../../../../docs/webhooks.md");
+        let guide = include_str!("../../../../docs/guides/webhooks.md");
         let blocks = guide.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
         let manifests: Vec<_> = blocks.filter_map(|text| parse(text, None).ok()).collect();
         assert_eq!((manifests.len(), manifests[0].webhooks.len()), (2, 1));

@@ -389,7 +389,7 @@ async fn complete_view_serves_after_a_restart_without_leaders() {
 /// The guide shows the view of a sample, which other tests deploy.
 #[test]
 fn view_in_the_guide_is_that_of_the_sample() {
-    let guide = include_str!("../../../../docs/views.md");
+    let guide = include_str!("../../../../docs/guides/views.md");
     let (_, block) = guide.split_once("```sql\n-- balances.sql\n").expect("a block");
     let (view, _) = block.split_once("```").expect("an end");
     let sample = include_str!("../../../../samples/account/balances.sql");

@@ -41,7 +41,7 @@ fn warn_of_node_problems(screen: &Screen, status: &ClusterStatus) {
         if !node.stopped_replicas.is_empty() {
             screen.note(format!(
                 "  if only node {name} has stopped replicas, restart it with an empty data \
-                 directory; otherwise keep all data and see docs/deploying.md"
+                 directory; otherwise keep all data and see docs/operating/nodes.md"
             ));
         }
     }
