@@ -47,7 +47,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8)?;
         Ok(module)
     };
-    let placeholder = module(&placeholder, "entity.wit", include_str!("../../wit/entity.wit"))?;
+    let placeholder = module(&placeholder, "entity.wit", include_str!("wit/entity.wit"))?;
     let adapter = module(&adapter, "adapter.wit", include_str!("wit/adapter.wit"))?;
     let template = ComponentEncoder::default()
         .validate(true)

@@ -65,6 +65,12 @@ pub(crate) fn node_status(inputs: StatusInputs<'_>, counters: &Counters) -> Node
     }
 }
 
+#[cfg(target_os = "macos")]
+fn resident_bytes() -> Option<u64> {
+    u64::try_from(memory_stats::memory_stats()?.physical_mem).ok()
+}
+
+#[cfg(not(target_os = "macos"))]
 fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let kib: u64 = status.split_once("VmRSS:")?.1.split_whitespace().next()?.parse().ok()?;

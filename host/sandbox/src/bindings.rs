@@ -4,7 +4,7 @@
 #![allow(missing_docs, unsafe_code, clippy::all, reason = "generated code")]
 
 wasmtime::component::bindgen!({
-    path: "../../wit",
+    path: "wit",
     world: "stead:entity/entity-type",
     imports: { default: trappable },
     // Arguments are passed from the host's slices, without copies.

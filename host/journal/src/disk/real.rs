@@ -149,7 +149,13 @@ impl DiskFile for RealFile {
         if len == 0 {
             return Ok(());
         }
-        match fallocate(&self.file, FallocateFlags::empty(), 0, len) {
+        // On macOS, `fallocate` would cut a longer file, and add all of `len` to the file's space.
+        // It would not prevent a full disk either, because APFS copies on write.
+        let allocated = match cfg!(target_os = "macos") {
+            true => Err(Errno::OPNOTSUPP),
+            false => fallocate(&self.file, FallocateFlags::empty(), 0, len),
+        };
+        match allocated {
             Ok(()) => Ok(()),
             // The file system can't allocate in advance: a later write may find the disk full.
             Err(Errno::OPNOTSUPP | Errno::NOSYS) => {
@@ -179,6 +185,7 @@ impl DiskFile for RealFile {
     }
 
     fn sync(&self) -> io::Result<()> {
+        // On macOS this is `F_FULLFSYNC`. A plain `fsync` would leave the data in the drive's cache.
         self.file.sync_data()
     }
 }
