@@ -143,6 +143,12 @@ mod tests {
     }
 
     #[test]
+    fn every_variant_has_golden_bytes() {
+        let lines = stead_golden::samples::<Envelope>("Envelope", &[]);
+        stead_golden::check("golden/variants.txt", &lines);
+    }
+
+    #[test]
     fn malformed_bytes_are_rejected() {
         for bytes in [&[][..], &[1, 2, 7, 0], &[1, 2, 6, 9, 7, 0], &[1, 2, 0, 172], &[0xff; 300]] {
             assert_eq!(Envelope::decode(bytes), None, "{bytes:?}");

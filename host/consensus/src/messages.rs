@@ -240,6 +240,15 @@ mod tests {
     }
 
     #[test]
+    fn every_variant_has_golden_bytes() {
+        let lines = [
+            stead_golden::samples::<Message>("Message", &[]),
+            stead_golden::samples::<Response>("Response", &[]),
+        ];
+        stead_golden::check("golden/variants.txt", &lines.concat());
+    }
+
+    #[test]
     fn invalid_message_is_rejected() {
         assert!(decode::<Message>(&[]).is_err());
         assert!(decode::<Message>(&[9, 9]).is_err());

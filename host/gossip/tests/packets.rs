@@ -204,8 +204,31 @@ fn forged_packets_cause_no_panic_and_bounded_memory() {
     }
 }
 
-/// Compares each kind of packet, and each kind of foca's messages, with its golden file. After an
-/// intended change of the format, delete the files and run this with `STEAD_GOLDEN=make`.
+/// foca's messages are included: another version of foca must encode them in the same way.
+#[test]
+fn every_variant_has_golden_bytes() {
+    let lines = [
+        stead_golden::samples::<Identity>("Identity", &[]),
+        stead_golden::samples::<Superseded>("Superseded", &[]),
+        stead_golden::samples::<foca::Header<u8>>("Header", &[]),
+        stead_golden::samples::<foca::Member<u8>>("Member", &[]),
+    ];
+    stead_golden::check("tests/golden/variants.txt", &lines.concat());
+}
+
+/// The golden file of a kind of packet. A new kind doesn't compile until it has one.
+fn golden_name(packet: &Packet<'_>) -> &'static str {
+    match packet {
+        Packet::Swim { .. } => "swim",
+        Packet::IdentifyRequest { .. } => "identify-request",
+        Packet::IdentifyResponse { .. } => "identify-response",
+        Packet::Superseded { .. } => "superseded",
+        Packet::Bootstrap { .. } => "bootstrap",
+    }
+}
+
+/// Compares each kind of packet, and each kind of foca's messages, with its golden file.
+/// `STEAD_GOLDEN=make` writes the file of a new kind.
 #[test]
 fn packets_match_their_golden_files() {
     let (_, sent, _) = run_cluster();
@@ -238,7 +261,8 @@ fn packets_match_their_golden_files() {
             std::fs::write(&path, &bytes).expect("a new golden file");
         }
         let golden = std::fs::read(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-        assert!(Packet::decode(&golden).is_ok(), "{name} can't be decoded");
+        let packet = Packet::decode(&golden).unwrap_or_else(|e| panic!("{name}: {e}"));
+        assert!(name.starts_with(golden_name(&packet)), "{name} is decoded as {packet:?}");
         assert_eq!(bytes, golden, "{name}: the format has changed");
     }
 }

@@ -28,6 +28,8 @@ mod local;
 mod node;
 mod output;
 mod project;
+#[cfg(test)]
+mod released_interface;
 mod runtime;
 
 use std::process::ExitCode;

@@ -51,6 +51,33 @@ fn frames_match_their_golden_files() {
     }
 }
 
+/// Tries every code, so a new channel, refusal, kind of frame or failure is found without a list.
+#[test]
+fn every_code_has_a_golden_meaning() {
+    let mut lines: Vec<String> =
+        Channel::ALL.map(|channel| format!("channel {} {channel:?}", channel.code())).into();
+    for code in 0..=u8::MAX {
+        let reason = RefusalReason::from_code(code);
+        assert_eq!(reason.code(), code);
+        if reason != RefusalReason::Unknown(code) {
+            lines.push(format!("refusal {code} {reason:?}"));
+        }
+        lines.extend((0..=u8::MAX).filter_map(|failure| {
+            Some(format!("frame {code} {failure} {:?}", empty_frame(code, failure)?))
+        }));
+    }
+    stead_golden::check("tests/golden/codes.txt", &lines);
+}
+
+/// The frame that a header without a payload stands for, if its kind and failure are known.
+fn empty_frame(kind: u8, failure: u8) -> Option<Frame> {
+    let (mut header, payload) = Frame::Ping.encode();
+    header[4..6].copy_from_slice(&[kind, failure]);
+    let checksum = crc32c::crc32c(&header[..20]);
+    header[20..].copy_from_slice(&checksum.to_le_bytes());
+    Header::decode(&header, 0).ok()?.into_frame(payload).ok()
+}
+
 fn hello() -> Hello {
     Hello {
         protocol: ProtocolVersions { min: 1, max: 2 },

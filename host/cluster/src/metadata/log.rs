@@ -237,6 +237,34 @@ mod tests {
         change.append(Stream::Nodes, vec![event]).await
     }
 
+    #[test]
+    fn streams_keep_their_addresses() {
+        for stream in [Stream::FormatLevel, Stream::Types, Stream::Nodes, Stream::Views] {
+            let golden = match stream {
+                Stream::FormatLevel => "metadata/format-level",
+                Stream::Types => "metadata/types",
+                Stream::Nodes => "metadata/nodes",
+                Stream::Views => "metadata/views",
+            };
+            assert_eq!(stream.address().to_string(), golden);
+        }
+    }
+
+    #[test]
+    fn format_level_is_read_from_its_golden_event() {
+        use super::super::fold::MetadataState as _;
+        let event = StoredEvent {
+            sequence: SequenceNumber(1),
+            at: stead_model::TimestampMs(1),
+            version: TypeVersion(1),
+            name: "raised".into(),
+            body: vec![1, 2],
+            cause: None,
+        };
+        let mut level = stead_model::FormatLevel::FIRST;
+        assert_eq!((level.apply(&event), level.0), (Ok(()), 0x0102));
+    }
+
     /// The lock that serialises changes was held by the request's handler. When the client
     /// disconnected, the handler was dropped and the next change got the same sequence number.
     /// Both were committed, and no replica could apply the second.

@@ -128,6 +128,15 @@ mod tests {
     }
 
     #[test]
+    fn every_decision_has_golden_bytes() {
+        let lines = Decision::NAMES.map(|(decision, _)| {
+            let event = decision.event(NodeId(0x0102));
+            stead_golden::line(&format!("{decision:?} {}", event.name), &event.body)
+        });
+        stead_golden::check("golden/node-decisions.txt", &lines);
+    }
+
+    #[test]
     fn removed_node_stays_removed() {
         let (mut decisions, node) = (NodeDecisions::default(), NodeId(1));
         decisions.decide(node, Decision::Drain);

@@ -225,6 +225,13 @@ fn header() -> SegmentHeader {
     }
 }
 
+/// Entries are also sent to other replicas. Every variant of their items has golden bytes.
+#[test]
+fn every_variant_of_an_entry_has_golden_bytes() {
+    let lines = stead_golden::samples::<super::entry::EntryRecord<'_>>("Entry", &[]);
+    stead_golden::check(golden("entry-variants.txt"), &lines);
+}
+
 #[test]
 fn identity_matches_golden_file() {
     let value = Identity {

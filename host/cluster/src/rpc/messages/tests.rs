@@ -10,7 +10,7 @@ fn address() -> Address {
     "a/b".parse().expect("an address")
 }
 
-/// One request of each kind, in the order of the enum.
+/// One request of each kind up to format level 2, in the order of the enum.
 fn requests() -> Vec<Request> {
     let entity_type = || "a".parse().expect("a type");
     let (partition, node) = (PartitionId(300), NodeId(7));
@@ -111,7 +111,7 @@ fn requests() -> Vec<Request> {
     ]
 }
 
-/// One response of each kind, in the order of the enum.
+/// One response of each kind up to format level 2, in the order of the enum.
 fn responses() -> Vec<Response> {
     let snapshot = EntitySnapshot {
         sequence: SequenceNumber(300),
@@ -181,7 +181,24 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// A changed encoding must be intended. `STEAD_GOLDEN=make` writes the file anew.
+/// Every variant at any depth has golden bytes. `STEAD_GOLDEN=make` appends those of new variants.
+#[test]
+fn every_variant_has_golden_bytes() {
+    use stead_golden::samples;
+    let texts =
+        ["0707070707070707070707070707070707070707070707070707070707070707", r#"{"type":"a"}"#];
+    let lines = [
+        samples::<Request>("Request", &texts),
+        samples::<Response>("Response", &texts),
+        // The reply to a message between entities.
+        samples::<stead_model::MessageResult>("MessageResult", &texts),
+        // Between `stead backup` and a node.
+        samples::<stead_api::BackupRequest>("BackupRequest", &texts),
+    ];
+    stead_golden::check("golden/variants.txt", &lines.concat());
+}
+
+/// The file has the messages of format levels 1 and 2 as they are sent, with the timeout of requests.
 #[test]
 fn encoding_matches_the_golden_file() {
     let timeout = Duration::from_millis(300);
@@ -191,9 +208,6 @@ fn encoding_matches_the_golden_file() {
         responses().into_iter().map(|r| format!("response {}", hex(&encode_response(&r))));
     let lines: Vec<String> = requests.chain(responses).collect();
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/messages.txt");
-    if std::env::var_os("STEAD_GOLDEN").is_some_and(|value| value == "make") {
-        std::fs::write(&path, lines.join("\n") + "\n").expect("written");
-    }
     let golden = std::fs::read_to_string(&path).expect("the golden file");
     assert_eq!(lines, golden.lines().collect::<Vec<_>>());
 }
