@@ -102,7 +102,8 @@ async fn find_component(args: &Args, session: &Session) -> Result<(Component, Pa
         let parent = args.path.parent().filter(|parent| !parent.as_os_str().is_empty());
         return Ok((read_component(&args.path)?, parent.unwrap_or(Path::new(".")).to_owned()));
     }
-    let project = Project::open(&args.path)?;
+    let open = if args.must_build() { Project::open } else { Project::open_built };
+    let project = open(&args.path)?;
     let path = if args.must_build() {
         build(&project, args.build_command.as_deref(), &session.screen).await?
     } else {

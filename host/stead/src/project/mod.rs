@@ -1,6 +1,7 @@
 //! Entity projects: creating, building, watching and deploying them.
 
 mod builder;
+mod cargo_manifest;
 mod cargo_package;
 mod compatibility;
 mod component;

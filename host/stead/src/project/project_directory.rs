@@ -5,7 +5,7 @@ use std::{
     time::SystemTime,
 };
 
-use super::{cargo_package::CargoPackage, component::is_component_file};
+use super::{cargo_manifest, cargo_package::CargoPackage, component::is_component_file};
 use crate::{error::CliError, exit_code::ExitCode};
 
 /// Rust targets that give components.
@@ -25,6 +25,22 @@ pub struct Project {
 impl Project {
     /// Opens a project directory in any language.
     pub fn open(directory: &Path) -> Result<Self, CliError> {
+        Self::open_with(directory, CargoPackage::read)
+    }
+
+    /// Opens a project to find what was built. It needs no tool of the project's language.
+    pub fn open_built(directory: &Path) -> Result<Self, CliError> {
+        // Cargo knows best where it has put the component, so it is asked if it runs.
+        Self::open_with(directory, |directory| {
+            CargoPackage::read(directory)
+                .or_else(|error| cargo_manifest::read_package(directory).ok_or(error))
+        })
+    }
+
+    fn open_with(
+        directory: &Path,
+        read_package: fn(&Path) -> Result<CargoPackage, CliError>,
+    ) -> Result<Self, CliError> {
         if !directory.is_dir() {
             let problem = if directory.exists() { "is not a directory" } else { "does not exist" };
             let message = format!("{} {problem}", directory.display());
@@ -33,7 +49,7 @@ impl Project {
         let directory =
             directory.canonicalize().map_err(|error| CliError::file("read", directory, &error))?;
         let package = match directory.join("Cargo.toml").is_file() {
-            true => Some(CargoPackage::read(&directory)?),
+            true => Some(read_package(&directory)?),
             false => None,
         };
         Ok(Self { directory, package })
