@@ -16,7 +16,7 @@ use stead_model::{FormatLevel, NodeId, SequenceNumber};
 use stead_node::{Node, NodeOptions, NodeThreads, OpenError, SandboxGuests, TypeCatalog};
 use stead_placement::Settings;
 use stead_transport::{ChannelLimits, MutualTls, PerChannel, Transport, TransportConfig};
-use stead_views::{QueryCommand, Views};
+use stead_views::{ViewOptions, Views};
 use tokio::{
     runtime::{Handle, Runtime},
     task::JoinHandle,
@@ -93,7 +93,7 @@ impl Cluster {
     pub fn open(
         options: NodeOptions,
         egress: EgressOptions,
-        query_command: QueryCommand,
+        views: ViewOptions,
         cluster: Option<ClusterOptions>,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
@@ -106,9 +106,9 @@ impl Cluster {
                 options.directory.display(),
                 file.cluster
             ))),
-            (None, None) => Self::open_single(options, egress, query_command, runtime),
+            (None, None) => Self::open_single(options, egress, views, runtime),
             (Some(cluster), file) => {
-                Self::open_member(options, egress, query_command, cluster, file, runtime)
+                Self::open_member(options, egress, views, cluster, file, runtime)
             }
         }
     }
@@ -116,7 +116,7 @@ impl Cluster {
     fn open_single(
         options: NodeOptions,
         egress: EgressOptions,
-        query_command: QueryCommand,
+        views: ViewOptions,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
         let directory = options.directory.clone();
@@ -144,7 +144,7 @@ impl Cluster {
                 problems: Arc::new(move || problems.problems()),
             },
         );
-        let cluster = Self::new(node, core, None, &directory, query_command);
+        let cluster = Self::new(node, core, None, &directory, views);
         for task in cluster.tasks() {
             cluster.spawn(runtime, task);
         }
@@ -161,7 +161,7 @@ impl Cluster {
     fn open_member(
         options: NodeOptions,
         egress: EgressOptions,
-        query_command: QueryCommand,
+        views: ViewOptions,
         cluster: ClusterOptions,
         file: Option<ClusterFile>,
         runtime: &Handle,
@@ -219,7 +219,7 @@ impl Cluster {
             initial_replication.mark_pending().map_err(system("writing to the data directory"))?;
         }
         let member = Member { state, faults, initial_replication, gossip, transport, liveness };
-        let opened = Self::new(node, core, Some(member), &directory, query_command);
+        let opened = Self::new(node, core, Some(member), &directory, views);
         let joining = Joining {
             cluster: opened.clone(),
             options: cluster,
@@ -239,12 +239,12 @@ impl Cluster {
         core: Core<SandboxGuests>,
         member: Option<Member>,
         directory: &Path,
-        query_command: QueryCommand,
+        views: ViewOptions,
     ) -> Self {
         let (directory, count) = (directory.join(VIEWS_DIRECTORY), node.partition_count());
         Self(Arc::new_cyclic(|inner| {
             let feeds = ViewFeeds { node: inner.clone(), count };
-            let views = Arc::new(Views::new(directory, Arc::new(feeds), query_command));
+            let views = Arc::new(Views::new(directory, Arc::new(feeds), views));
             Inner { node, core, member, views, tasks: Mutex::default() }
         }))
     }

@@ -49,4 +49,4 @@ pub use stead_bootstrap::Seed;
 pub use stead_consensus::SnapshotTransferLimits;
 pub use stead_egress::EgressOptions;
 pub use stead_placement::{Replicas, Settings as PlacementSettings};
-pub use stead_views::{QueryCommand, query_worker_main};
+pub use stead_views::{ViewOptions, query_worker_main};

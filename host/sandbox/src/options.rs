@@ -20,8 +20,8 @@ pub struct SandboxOptions {
     pub memory_bytes_max: usize,
     /// The maximum number of instances. Each takes a few memory mappings of the process. The system
     /// allows 65,530 by default (`vm.max_map_count`), and a process that reaches this number can't
-    /// allocate memory for anything else either. A process with limited address space may have
-    /// fewer instances.
+    /// allocate memory for anything else either. A process with limited address space or fewer
+    /// mappings may have fewer instances.
     pub instances_max: usize,
     /// The limits on components and their compilation.
     pub load: LoadLimits,
@@ -74,8 +74,11 @@ pub struct LoadLimits {
     /// The timeout of a compilation. The compiler has a low priority, so on a busy machine it may
     /// wait longer than it computes.
     pub compile_ms_max: u64,
-    /// The maximum memory of a compiler process.
+    /// The maximum resident memory of a compiler process.
     pub compile_memory_bytes_max: u64,
+    /// The maximum resident memory of this process and a compiler process together. In a container,
+    /// the kernel would kill both; so the compiler is stopped first.
+    pub host_and_compiler_bytes_max: u64,
     /// The maximum size of a component's machine code and data.
     pub artifact_bytes_max: usize,
 }
@@ -91,6 +94,7 @@ impl Default for LoadLimits {
             items_max: 500_000,
             compile_ms_max: 600_000,
             compile_memory_bytes_max: 4 << 30,
+            host_and_compiler_bytes_max: u64::MAX,
             artifact_bytes_max: 512 << 20,
         }
     }

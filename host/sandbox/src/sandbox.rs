@@ -12,7 +12,7 @@ use stead_model::{ComponentHash, Description, Effect, EntityType, GuestLimits};
 use wasmtime::component::{Component, HasSelf, Linker};
 
 use crate::{
-    address_space::{MemoryReservation, address_space_bytes, instances_max},
+    address_space::{MemoryReservation, address_space_bytes, instances_max, mappings_max},
     artifact::OwnCode,
     bindings::{EntityType as World, EntityTypePre},
     cache::Cache,
@@ -94,7 +94,7 @@ impl Sandbox {
                 context,
                 ticker,
                 instance_limit: InstanceLimit::new(
-                    options.instances_max.min(instances_max(address_space_bytes)),
+                    options.instances_max.min(instances_max(address_space_bytes, mappings_max())),
                 ),
             }),
             linker,

@@ -10,9 +10,13 @@ pub fn block_on<T>(command: impl Future<Output = Result<T, CliError>>) -> Result
 }
 
 /// Creates the runtime of a node or server. Its threads do I/O only; entity code runs on
-/// threads of its own.
-pub fn multi_thread() -> Result<Runtime, CliError> {
-    build(Builder::new_multi_thread().thread_name("stead-io"))
+/// threads of its own. The default is one thread for each core.
+pub fn multi_thread(threads: Option<usize>) -> Result<Runtime, CliError> {
+    let mut builder = Builder::new_multi_thread();
+    if let Some(threads) = threads {
+        builder.worker_threads(threads);
+    }
+    build(builder.thread_name("stead-io"))
 }
 
 fn build(builder: &mut Builder) -> Result<Runtime, CliError> {

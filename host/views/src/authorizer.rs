@@ -7,12 +7,10 @@ use rusqlite::{
     limits::Limit,
 };
 
-use crate::definition::SYSTEM_PREFIX;
+use crate::{definition::SYSTEM_PREFIX, options::APPLY_BYTES_MAX};
 
 /// The largest text, blob or row.
 const VALUE_BYTES_MAX: i32 = 1 << 20;
-/// The most memory of SQLite in a node, for applying events to all views.
-const MEMORY_BYTES_MAX: i64 = 512 << 20;
 /// The longest statement.
 const STATEMENT_BYTES_MAX: i32 = 64 << 10;
 /// The most columns of a table or result. The time limit isn't checked within a row.
@@ -49,16 +47,16 @@ pub fn limit(database: &Connection) -> rusqlite::Result<()> {
     }
     // Statements can't write to the tables behind a full-text index.
     database.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
-    limit_memory(database, MEMORY_BYTES_MAX)
+    limit_memory(database, APPLY_BYTES_MAX)
 }
 
 /// Lowers the limit on SQLite's memory, for all connections of the process. Later calls can't raise it.
-pub fn limit_process_memory(bytes_max: i64) -> rusqlite::Result<()> {
+pub fn limit_process_memory(bytes_max: u64) -> rusqlite::Result<()> {
     limit_memory(&Connection::open_in_memory()?, bytes_max)
 }
 
 /// From a quarter of the limit on, SQLite's caches stop growing.
-fn limit_memory(database: &Connection, bytes_max: i64) -> rusqlite::Result<()> {
+fn limit_memory(database: &Connection, bytes_max: u64) -> rusqlite::Result<()> {
     let sql = format!("pragma hard_heap_limit = {bytes_max}");
     let bytes_max: i64 = database.query_row(&sql, [], |row| row.get(0))?;
     database.pragma_update(None, "soft_heap_limit", bytes_max / 4)

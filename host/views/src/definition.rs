@@ -217,9 +217,10 @@ impl SqlStatement {
 
     fn error(&self, error: &rusqlite::Error) -> ViewError {
         match error.sqlite_error_code() {
-            Some(ErrorCode::OutOfMemory) => {
-                definition_error(self.line, "the statement needs too much memory; simplify it")
-            }
+            Some(ErrorCode::OutOfMemory) => definition_error(
+                self.line,
+                "the statement needs too much memory; simplify it, or see memory.views-max",
+            ),
             _ => definition_error(self.line, error.to_string()),
         }
     }

@@ -14,6 +14,7 @@ mod definition;
 mod event_parameters;
 mod feed_consumer;
 mod live_query;
+mod options;
 mod planted_bug;
 mod quadratic_functions;
 mod query;
@@ -27,7 +28,7 @@ mod views;
 
 pub use definition::check;
 pub use feed_consumer::FeedSource;
+pub use options::{QueryCommand, ViewOptions};
 pub use planted_bug::PlantedBug;
-pub use query_pool::QueryCommand;
 pub use query_worker::query_worker_main;
 pub use views::{DeployedView, DeployedViews, Views};

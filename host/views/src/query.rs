@@ -10,14 +10,12 @@ use stead_api::{ViewError, ViewParameter};
 use crate::{
     authorizer::{self, Access},
     definition::{NamedQuery, column_names, parameter_names},
+    options::ProcessLimits,
     sql_text::{self, Part},
 };
 
-/// The most memory of SQLite in a query process.
-pub const MEMORY_BYTES_MAX: i64 = 64 << 20;
 /// The largest result.
 const ROWS_MAX: usize = 10_000;
-const RESULT_BYTES_MAX: usize = 8 << 20;
 
 /// A connection that can only read.
 pub struct QueryConnection(Connection);
@@ -53,7 +51,7 @@ impl QueryConnection {
     ///
     /// # Errors
     /// If the file can't be read.
-    pub fn open(path: &Path) -> Result<Self, QueryError> {
+    pub fn open(path: &Path, limits: ProcessLimits) -> Result<Self, QueryError> {
         let open = || {
             let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
             let mut connection = Connection::open_with_flags(path, flags)?;
@@ -63,7 +61,7 @@ impl QueryConnection {
         };
         open().map_err(|error| match path.try_exists() {
             Ok(false) => QueryError::Damaged("its file is missing".into()),
-            Ok(true) | Err(_) => query_error(&error),
+            Ok(true) | Err(_) => query_error(&error, limits),
         })
     }
 
@@ -75,6 +73,7 @@ impl QueryConnection {
         &self,
         sql: &str,
         parameters: &[(String, ViewParameter)],
+        limits: ProcessLimits,
     ) -> Result<Vec<u8>, QueryError> {
         // rusqlite would parse all statements in a recursion.
         let parts = sql_text::split(sql, &[]);
@@ -82,18 +81,20 @@ impl QueryConnection {
         let [Part::Statement { sql, .. }] = parts.as_slice() else {
             return Err(refusal("a query is a single statement"));
         };
-        let mut statement = self.0.prepare_cached(sql).map_err(|error| query_error(&error))?;
+        let mut statement =
+            self.0.prepare_cached(sql).map_err(|error| query_error(&error, limits))?;
         if statement.column_count() == 0 {
             return Err(refusal("the statement returns no rows; use `select`"));
         }
-        bind(&mut statement, parameters)?;
-        read_rows(&mut statement)
+        bind(&mut statement, parameters, limits)?;
+        read_rows(&mut statement, limits)
     }
 }
 
 fn bind(
     statement: &mut Statement<'_>,
     parameters: &[(String, ViewParameter)],
+    limits: ProcessLimits,
 ) -> Result<(), QueryError> {
     let names = parameter_names(statement);
     if let Some((unknown, _)) =
@@ -114,24 +115,24 @@ fn bind(
             ViewParameter::Real(value) => statement.raw_bind_parameter(index, value),
             ViewParameter::Text(value) => statement.raw_bind_parameter(index, value),
         };
-        bound.map_err(|error| query_error(&error))?;
+        bound.map_err(|error| query_error(&error, limits))?;
     }
     Ok(())
 }
 
-fn read_rows(statement: &mut Statement<'_>) -> Result<Vec<u8>, QueryError> {
+fn read_rows(statement: &mut Statement<'_>, limits: ProcessLimits) -> Result<Vec<u8>, QueryError> {
     let columns = column_names(statement).map_err(refusal)?;
     let keys: Vec<Vec<u8>> = columns.iter().map(json).collect();
     let (mut result, mut count) = (vec![b'['], 0);
     let mut rows = statement.raw_query();
-    while let Some(row) = rows.next().map_err(|error| query_error(&error))? {
+    while let Some(row) = rows.next().map_err(|error| query_error(&error, limits))? {
         count += 1;
         if count > 1 {
             result.push(b',');
         }
-        write_row(row, &keys, &mut result)?;
+        write_row(row, &keys, &mut result, limits)?;
         if count > ROWS_MAX {
-            return Err(too_large());
+            return Err(too_large(limits));
         }
     }
     result.push(b']');
@@ -142,15 +143,21 @@ fn refusal(reason: impl Into<String>) -> QueryError {
     ViewError::Query(reason.into()).into()
 }
 
-fn too_large() -> QueryError {
+fn too_large(limits: ProcessLimits) -> QueryError {
     let reason = format!(
-        "the result has more than {ROWS_MAX} rows or {} MiB; select less, for example with `limit`",
-        RESULT_BYTES_MAX >> 20
+        "the result has more than {ROWS_MAX} rows or {} MiB; select less, for example with `limit`{}",
+        limits.result_bytes_max >> 20,
+        limits.advice()
     );
     ViewError::ResultTooLarge(reason).into()
 }
 
-fn write_row(row: &Row<'_>, keys: &[Vec<u8>], result: &mut Vec<u8>) -> Result<(), QueryError> {
+fn write_row(
+    row: &Row<'_>,
+    keys: &[Vec<u8>],
+    result: &mut Vec<u8>,
+    limits: ProcessLimits,
+) -> Result<(), QueryError> {
     result.push(b'{');
     for (index, key) in keys.iter().enumerate() {
         if index > 0 {
@@ -158,7 +165,7 @@ fn write_row(row: &Row<'_>, keys: &[Vec<u8>], result: &mut Vec<u8>) -> Result<()
         }
         result.extend_from_slice(key);
         result.push(b':');
-        let value = row.get_ref(index).map_err(|error| query_error(&error))?;
+        let value = row.get_ref(index).map_err(|error| query_error(&error, limits))?;
         result.extend(match value {
             ValueRef::Null => b"null".to_vec(),
             ValueRef::Integer(value) => json(&value),
@@ -167,8 +174,8 @@ fn write_row(row: &Row<'_>, keys: &[Vec<u8>], result: &mut Vec<u8>) -> Result<()
             ValueRef::Text(text) => json(&String::from_utf8_lossy(text)),
             ValueRef::Blob(bytes) => json(&BASE64_STANDARD.encode(bytes)),
         });
-        if result.len() > RESULT_BYTES_MAX {
-            return Err(too_large());
+        if result.len() as u64 > limits.result_bytes_max {
+            return Err(too_large(limits));
         }
     }
     result.push(b'}');
@@ -179,13 +186,14 @@ fn json(value: &(impl serde::Serialize + ?Sized)) -> Vec<u8> {
     serde_json::to_vec(value).expect("texts and numbers can be written")
 }
 
-fn query_error(error: &rusqlite::Error) -> QueryError {
+fn query_error(error: &rusqlite::Error, limits: ProcessLimits) -> QueryError {
     let text = error.to_string();
     match error.sqlite_error_code() {
         Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => QueryError::Damaged(text),
         Some(ErrorCode::OutOfMemory) => refusal(format!(
-            "the query needs more than {} MiB of memory; use fewer or smaller values",
-            MEMORY_BYTES_MAX >> 20
+            "the query needs more than {} MiB of memory; use fewer or smaller values{}",
+            limits.sqlite_bytes_max >> 20,
+            limits.advice()
         )),
         Some(ErrorCode::AuthorizationForStatementDenied) => {
             refusal(format!("{text}: a query can only read the tables of its view"))

@@ -7,7 +7,7 @@ use std::{
     io,
     os::unix::fs::MetadataExt as _,
     process::{Command, Stdio},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -20,15 +20,11 @@ use tokio::{
 };
 
 use crate::{
+    options::{ProcessLimits, QueryCommand, ViewLimits},
     query::QueryError,
     query_worker::{ProcessRequest, ProcessResponse, QueryRequest, encode},
 };
 
-/// The most queries that run on a node at once, in all and for one view. So the slow queries of one view block no other view.
-const QUERIES_MAX: usize = 8;
-const VIEW_QUERIES_MAX: usize = 4;
-/// The most files that are checked at once. Checks don't wait for queries, so a view with slow queries can be replaced.
-const CHECKS_MAX: usize = 2;
 /// How long a query or a check waits for a slot.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a query or a check may take.
@@ -37,13 +33,12 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const TEMPORARY_BYTES_MAX: u64 = 256 << 20;
 const TEMPORARY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns the command for a process that calls [`query_worker_main`](crate::query_worker_main).
-pub type QueryCommand = Arc<dyn Fn() -> Command + Send + Sync>;
-
 /// The query processes of a node. A process is started when a query finds no idle one.
 pub struct QueryPool {
     command: QueryCommand,
+    limits: ViewLimits,
     query_slots: Semaphore,
+    /// Checks don't wait for queries, so a view with slow queries can be replaced.
     check_slots: Semaphore,
     idle: Mutex<IdleProcesses>,
 }
@@ -60,6 +55,8 @@ struct QueryProcess {
     child: Child,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
+    /// The process gets its limits before its first request.
+    unsent_limits: Option<ProcessLimits>,
 }
 
 /// Why a process has not answered. The process is not used again.
@@ -78,11 +75,12 @@ enum ProcessError {
 
 impl QueryPool {
     /// Creates a pool without processes.
-    pub fn new(command: QueryCommand) -> Self {
+    pub fn new(command: QueryCommand, limits: ViewLimits) -> Self {
         Self {
             command,
-            query_slots: Semaphore::new(QUERIES_MAX),
-            check_slots: Semaphore::new(CHECKS_MAX),
+            query_slots: Semaphore::new(limits.queries_max),
+            check_slots: Semaphore::new(limits.checks_max),
+            limits,
             idle: Mutex::default(),
         }
     }
@@ -100,9 +98,9 @@ impl QueryPool {
         response.map_err(|_| ViewError::TimeLimit(timeout_ms))?
     }
 
-    /// Creates the share of one view in the queries that run at once.
-    pub fn view_slots() -> Semaphore {
-        Semaphore::new(VIEW_QUERIES_MAX)
+    /// Creates the share of one view in the queries that run at once. So the slow queries of one view block no other view.
+    pub fn view_slots(&self) -> Semaphore {
+        Semaphore::new(self.limits.queries_max.div_ceil(2))
     }
 
     /// Checks the content of a view's file, within the limits of a query.
@@ -134,7 +132,9 @@ impl QueryPool {
             let was_idle = idle_process.is_some();
             let mut process = match idle_process.take() {
                 Some(process) => process,
-                None => QueryProcess::start((self.command)()).await.map_err(ProcessError::Start)?,
+                None => QueryProcess::start((self.command)(), self.limits.process)
+                    .await
+                    .map_err(ProcessError::Start)?,
             };
             match process.run(&request).await {
                 Ok(response) => {
@@ -164,7 +164,7 @@ impl QueryPool {
 }
 
 impl QueryProcess {
-    async fn start(command: Command) -> io::Result<Self> {
+    async fn start(command: Command, limits: ProcessLimits) -> io::Result<Self> {
         let mut command = tokio::process::Command::from(command);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         // Ctrl-C must reach only the node, which completes its queries before it stops.
@@ -172,7 +172,7 @@ impl QueryProcess {
         let mut child = tokio::task::spawn_blocking(move || command.spawn()).await??;
         let input = child.stdin.take().expect("a pipe");
         let output = BufReader::new(child.stdout.take().expect("a pipe"));
-        Ok(Self { child, input, output })
+        Ok(Self { child, input, output, unsent_limits: Some(limits) })
     }
 
     async fn run(&mut self, request: &ProcessRequest) -> Result<ProcessResponse, ProcessError> {
@@ -184,6 +184,9 @@ impl QueryProcess {
     }
 
     async fn exchange(&mut self, request: &ProcessRequest) -> io::Result<ProcessResponse> {
+        if let Some(limits) = self.unsent_limits.take() {
+            self.input.write_all(&encode(&limits)).await?;
+        }
         self.input.write_all(&encode(request)).await?;
         let length = self.output.read_u32().await?;
         let mut body = Vec::new();

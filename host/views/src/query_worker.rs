@@ -13,12 +13,13 @@ use std::{
 
 use bytes::Bytes;
 use rustix::event::{PollFd, PollFlags, poll};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use stead_api::ViewParameter;
 
 use crate::{
     authorizer, definition,
-    query::{MEMORY_BYTES_MAX, QueryConnection, QueryError},
+    options::ProcessLimits,
+    query::{QueryConnection, QueryError},
 };
 
 /// How many databases a process keeps open.
@@ -69,18 +70,20 @@ enum TaggedValue {
 #[derive(Default)]
 struct Connections(VecDeque<(OsString, QueryConnection)>);
 
-/// The main function of a query process. It answers the requests on its standard input, and ends with the node.
+/// The main function of a query process. It reads its limits from its standard input, answers the requests that
+/// follow, and ends with the node.
 #[must_use]
 pub fn query_worker_main() -> ExitCode {
     // If the machine runs out of memory, the kernel ends this process and not the node.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-    authorizer::limit_process_memory(MEMORY_BYTES_MAX).expect("SQLite works");
     std::thread::spawn(exit_when_input_closes);
     let (mut input, mut output) = (io::stdin().lock(), io::stdout().lock());
+    let Ok(limits) = read_message::<ProcessLimits>(&mut input) else { return ExitCode::FAILURE };
+    authorizer::limit_process_memory(limits.sqlite_bytes_max).expect("SQLite works");
     let mut connections = Connections::default();
-    while let Ok(request) = read_request(&mut input) {
+    while let Ok(request) = read_message(&mut input) {
         let response = match request {
-            ProcessRequest::Query(query) => connections.run(query),
+            ProcessRequest::Query(query) => connections.run(query, limits),
             ProcessRequest::Check(text) => check(text),
         };
         if output.write_all(&encode(&response)).and_then(|()| output.flush()).is_err() {
@@ -97,7 +100,7 @@ pub fn encode(message: &impl Serialize) -> Vec<u8> {
     [&length.to_be_bytes()[..], &body].concat()
 }
 
-fn read_request(input: &mut impl Read) -> io::Result<ProcessRequest> {
+fn read_message<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<T> {
     let mut length = [0; 4];
     input.read_exact(&mut length)?;
     let mut body = Vec::new();
@@ -129,17 +132,17 @@ impl QueryRequest {
 }
 
 impl Connections {
-    fn run(&mut self, request: QueryRequest) -> ProcessResponse {
+    fn run(&mut self, request: QueryRequest, limits: ProcessLimits) -> ProcessResponse {
         let QueryRequest { path, sql, parameters } = request;
         let index = self.0.iter().position(|(open, _)| *open == path);
         let connection = match index.and_then(|index| self.0.remove(index)) {
             Some((_, connection)) => connection,
-            None => QueryConnection::open(Path::new(&path))?,
+            None => QueryConnection::open(Path::new(&path), limits)?,
         };
         let parameters: Vec<_> =
             parameters.into_iter().map(|Parameter { name, value }| (name, value)).collect();
         // An error closes the connection: the cached statement of a failed query may hold much memory.
-        let rows = connection.run(&sql, &parameters)?;
+        let rows = connection.run(&sql, &parameters, limits)?;
         self.0.push_front((path, connection));
         self.0.truncate(CONNECTIONS_MAX);
         Ok(rows.into())

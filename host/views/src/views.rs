@@ -24,20 +24,19 @@ use tokio::{
 use tokio_util::task::TaskTracker;
 
 use crate::{
-    PlantedBug,
+    PlantedBug, authorizer,
     blocking_handle::BlockingHandle,
     database::{DatabaseError, StoredView, ViewDatabase},
     definition::{NamedQuery, ViewDefinition},
     feed_consumer::{FeedConsumer, FeedSource, Progress},
     live_query::LiveQueries,
+    options::{ViewLimits, ViewOptions},
     query::QueryError,
-    query_pool::{QueryCommand, QueryPool},
+    query_pool::QueryPool,
     query_worker::QueryRequest,
     read_your_writes::{AppliedPositions, LatestEvents, WAIT_MAX},
 };
 
-/// The most large pages of events in memory. Each has some megabytes at most.
-const LARGE_PAGES_MAX: usize = 8;
 /// The delay before a copy that can't be opened is tried again.
 const OPEN_DELAY: Duration = Duration::from_secs(5);
 /// The delay before a copy is built again after a failed attempt. It doubles each time.
@@ -70,6 +69,7 @@ pub struct Views {
     /// Notified when the copies may have to change.
     changed: Arc<Notify>,
     queries: Arc<QueryPool>,
+    /// Limits the large pages of events in memory. Each has some megabytes at most.
     large_pages: Arc<Semaphore>,
     latest_events: LatestEvents,
     pub(crate) live_queries: LiveQueries,
@@ -114,19 +114,21 @@ impl Drop for ViewCopy {
 impl Views {
     /// Creates the views of a node, with their databases in a directory.
     #[must_use]
-    pub fn new(
-        directory: PathBuf,
-        source: Arc<dyn FeedSource>,
-        query_command: QueryCommand,
-    ) -> Self {
+    pub fn new(directory: PathBuf, source: Arc<dyn FeedSource>, options: ViewOptions) -> Self {
+        let limits = ViewLimits::within(options.memory_bytes_max);
+        if let Err(error) = authorizer::limit_process_memory(limits.apply_bytes_max) {
+            tracing::error!(%error, "the memory of views can't be limited");
+        }
+        // As many as queries, so that their number follows the memory, too.
+        let large_pages = limits.queries_max;
         Self {
             directory,
             latest_events: LatestEvents::new(Arc::clone(&source)),
             source,
             copies: Mutex::default(),
             changed: Arc::default(),
-            queries: Arc::new(QueryPool::new(query_command)),
-            large_pages: Arc::new(Semaphore::new(LARGE_PAGES_MAX)),
+            queries: Arc::new(QueryPool::new(options.query_command, limits)),
+            large_pages: Arc::new(Semaphore::new(large_pages)),
             live_queries: LiveQueries::default(),
             tasks: TaskTracker::new(),
             planted_bug: None,
@@ -297,7 +299,7 @@ impl Views {
             path,
             definition,
             queries,
-            query_slots: QueryPool::view_slots(),
+            query_slots: self.queries.view_slots(),
             damage: OnceLock::new(),
             progress,
             applied,

@@ -14,7 +14,7 @@ use std::{
 
 use serde_json::json;
 use stead_api::{CallError, Service};
-use stead_cluster::{Cluster, ClusterThreads, EgressOptions};
+use stead_cluster::{Cluster, ClusterThreads, EgressOptions, ViewOptions};
 use stead_guest_builder::guest;
 use stead_journal::disk::sim::{SimDisk, UnsyncedWrites};
 use stead_model::{EntryId, GuestLimits, PartitionCount, Random, RequestId, Sender};
@@ -66,10 +66,9 @@ fn open(
         engine: EngineConfig { planted_bug: planted, ..EngineConfig::default() },
         workers: 2,
     };
-    let query_command = Arc::new(|| unreachable!("the test has no views"));
-    let (node, threads) =
-        Cluster::open(options, EgressOptions::default(), query_command, None, runtime)
-            .expect("the node opens after a power loss");
+    let views = ViewOptions::new(Arc::new(|| unreachable!("the test has no views")));
+    let (node, threads) = Cluster::open(options, EgressOptions::default(), views, None, runtime)
+        .expect("the node opens after a power loss");
     (Arc::new(node), threads)
 }
 

@@ -3,31 +3,54 @@
 use std::{
     fs::{File, TryLockError},
     path::PathBuf,
-    time::{Duration, Instant},
+    sync::mpsc::{self, RecvTimeoutError, Sender},
+    thread::JoinHandle,
+    time::{Duration, Instant, SystemTime},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How often the holder renews the lock within the timeout of the others.
+const RENEWALS_PER_TIMEOUT: u32 = 10;
 
 /// Holds the lock until dropped. The system releases it if the process ends.
 pub(crate) struct ComponentLock {
     path: PathBuf,
-    _file: File,
+    /// The thread that owns the locked file. It ends when the sender is dropped.
+    renewal: Option<(Sender<()>, JoinHandle<()>)>,
 }
 
 impl ComponentLock {
-    /// Returns nothing if the lock isn't released before the timeout, or if the file can't be locked.
+    /// Waits as long as the holder renews the lock, which the time limit of its compilation bounds.
+    /// Returns nothing if the holder is silent for the timeout, or if the file can't be locked.
     pub(super) fn acquire(path: PathBuf, timeout: Duration) -> Option<Self> {
-        let file = File::create(&path).ok()?;
-        let deadline = Instant::now() + timeout;
+        let file = File::options().create(true).append(true).open(&path).ok()?;
+        let (mut renewed, mut deadline) = (None, Instant::now() + timeout);
         loop {
             match file.try_lock() {
-                Ok(()) => return Some(Self { path, _file: file }),
-                Err(TryLockError::WouldBlock) if Instant::now() < deadline => {
-                    std::thread::sleep(POLL_INTERVAL);
-                }
-                Err(TryLockError::WouldBlock | TryLockError::Error(_)) => return None,
+                Ok(()) => return Self::hold(path, file, timeout / RENEWALS_PER_TIMEOUT),
+                Err(TryLockError::WouldBlock) => {}
+                Err(TryLockError::Error(_)) => return None,
             }
+            let modified = file.metadata().and_then(|metadata| metadata.modified()).ok();
+            if modified != renewed {
+                (renewed, deadline) = (modified, Instant::now() + timeout);
+            } else if Instant::now() >= deadline {
+                return None;
+            }
+            std::thread::sleep(POLL_INTERVAL);
         }
+    }
+
+    fn hold(path: PathBuf, file: File, interval: Duration) -> Option<Self> {
+        let (sender, released) = mpsc::channel();
+        let renew = move || {
+            while released.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                // Without renewals, the others compile, too.
+                let _ = file.set_modified(SystemTime::now());
+            }
+        };
+        let thread = std::thread::Builder::new().name("compile-lock".into()).spawn(renew).ok()?;
+        Some(Self { path, renewal: Some((sender, thread)) })
     }
 }
 
@@ -36,6 +59,10 @@ impl Drop for ComponentLock {
         // Others may wait for the lock of the removed file, and a third may lock a new one. Usually the
         // result is in the cache by then. Otherwise both compile.
         let _ = std::fs::remove_file(&self.path);
+        if let Some((sender, thread)) = self.renewal.take() {
+            drop(sender);
+            let _ = thread.join();
+        }
     }
 }
 
@@ -43,15 +70,29 @@ impl Drop for ComponentLock {
 mod tests {
     use super::*;
 
+    /// Otherwise all nodes on a slow machine would compile a large component at the same time.
     #[test]
-    fn lock_has_one_holder_at_a_time() {
+    fn waiter_outlasts_the_timeout_while_the_holder_runs() {
         let directory = tempfile::tempdir().expect("a directory");
-        let acquire =
-            || ComponentLock::acquire(directory.path().join("a.lock"), Duration::from_millis(1));
+        let timeout = Duration::from_secs(1);
+        let acquire = || ComponentLock::acquire(directory.path().join("a.lock"), timeout);
         let lock = acquire().expect("the lock is free");
-        assert!(acquire().is_none());
-        drop(lock);
-        assert!(acquire().is_some());
+        std::thread::scope(|scope| {
+            let waiter = scope.spawn(acquire);
+            std::thread::sleep(2 * timeout);
+            assert!(!waiter.is_finished());
+            drop(lock);
+            assert!(waiter.join().expect("no panic").is_some());
+        });
         assert_eq!(std::fs::read_dir(directory.path()).expect("readable").count(), 0);
+    }
+
+    #[test]
+    fn waiter_gives_up_on_a_suspended_holder() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("a.lock");
+        let holder = File::create(&path).expect("a file");
+        holder.lock().expect("the lock is free");
+        assert!(ComponentLock::acquire(path, Duration::from_millis(1)).is_none());
     }
 }

@@ -33,7 +33,7 @@ const TEMPORARY_EXTENSION: &str = "tmp";
 const TEMPORARY_AGE_MIN: Duration = Duration::from_secs(600);
 /// The extension of the file by which a component is locked.
 const LOCK_EXTENSION: &str = "lock";
-/// How long a node waits for another one. It may have been suspended while it held the lock.
+/// How long a node waits for a sign of life from another one. It may have been suspended while it held the lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 /// The extension of a complete file.
 const EXTENSION: &str = "compiled";

@@ -4,17 +4,26 @@ use std::{
     io::{self, Read, Write},
     os::unix::process::ExitStatusExt,
     process::{Child, Command, ExitStatus, Stdio},
-    sync::mpsc,
-    time::Duration,
+    sync::mpsc::{self, Receiver, RecvTimeoutError},
+    time::{Duration, Instant},
 };
 
-use super::worker::{MAGIC, RequestHeader, status};
+use super::{
+    memory_monitor::{self, MemoryMonitor},
+    worker::{MAGIC, RequestHeader, status},
+};
 use crate::{engine::EngineSettings, load_error::LoadError, options::LoadLimits};
 
 /// How much of the child's standard error is read.
 const STDERR_BYTES_MAX: u64 = 4 << 10;
 /// The maximum size of an error message in a response.
 const TEXT_BYTES_MAX: u64 = 64 << 10;
+/// The child has one thread for each such part of its memory limit. A thread holds the function that
+/// it compiles, so a component that fits with two cores would not fit with a hundred.
+const BYTES_PER_THREAD: u64 = 128 << 20;
+
+/// The status and body of a response, or why there is none.
+type Response = io::Result<(u8, Vec<u8>)>;
 
 pub(super) fn compile(
     component: &[u8],
@@ -22,7 +31,9 @@ pub(super) fn compile(
     engine_settings: &EngineSettings,
     limits: &LoadLimits,
 ) -> Result<Vec<u8>, LoadError> {
-    let mut child = ChildProcess::start(command)?;
+    let mut child = ChildProcess::start(command, threads(limits))?;
+    let mut memory = MemoryMonitor::new(child.0.id(), limits);
+    let start = Instant::now();
     let header = encode_header(component.len(), engine_settings, limits)?;
     let (sender, receiver) = mpsc::channel();
     let (mut stdin, stdout, stderr) = child.pipes()?;
@@ -41,16 +52,38 @@ pub(super) fn compile(
             // After the timeout, nobody receives the response.
             let _ = sender.send(read_response(stdout, artifact_bytes_max));
         });
-        let response = receiver.recv_timeout(Duration::from_millis(limits.compile_ms_max));
+        let response = wait_for_response(&receiver, &mut memory, limits);
         // This closes the pipes, so the threads end too.
         let exit_status = child.end();
         (response, exit_status, stderr.join().unwrap_or_default())
     });
-    match response {
-        Err(_) => Err(LoadError::CompileTimeout(limits.compile_ms_max)),
-        Ok(Ok((status, body))) => parse_response(status, body),
-        Ok(Err(error)) => Err(exit_error(&error, exit_status, &stderr, limits)),
+    tracing::info!(
+        component_bytes = component.len(),
+        memory_mib = memory.peak_bytes() >> 20,
+        elapsed_ms = start.elapsed().as_millis(),
+        "the compiler process has ended"
+    );
+    match response? {
+        Ok((status, body)) => parse_response(status, body),
+        Err(error) => Err(exit_error(&error, exit_status, &stderr, limits)),
     }
+}
+
+/// Fails if the child exceeds its time or memory.
+fn wait_for_response(
+    receiver: &Receiver<Response>,
+    memory: &mut MemoryMonitor<'_>,
+    limits: &LoadLimits,
+) -> Result<Response, LoadError> {
+    let start = Instant::now();
+    while start.elapsed() < Duration::from_millis(limits.compile_ms_max) {
+        match receiver.recv_timeout(memory_monitor::POLL_INTERVAL) {
+            Ok(response) => return Ok(response),
+            Err(RecvTimeoutError::Timeout) => memory.check()?,
+            Err(error @ RecvTimeoutError::Disconnected) => return Ok(Err(io::Error::other(error))),
+        }
+    }
+    Err(LoadError::CompileTimeout(limits.compile_ms_max))
 }
 
 fn encode_header(
@@ -61,7 +94,7 @@ fn encode_header(
     let header = RequestHeader {
         engine_settings: engine_settings.clone(),
         memory_bytes_max: limits.compile_memory_bytes_max,
-        processor_seconds_max: (limits.compile_ms_max * processors()).div_ceil(1_000).max(1),
+        processor_seconds_max: (limits.compile_ms_max * threads(limits)).div_ceil(1_000).max(1),
         component_bytes: component_bytes as u64,
         artifact_bytes_max: limits.artifact_bytes_max as u64,
     };
@@ -71,11 +104,12 @@ fn encode_header(
     Ok([MAGIC, &length.to_le_bytes()[..], &header].concat())
 }
 
-fn processors() -> u64 {
-    std::thread::available_parallelism().map_or(1, |count| count.get() as u64)
+fn threads(limits: &LoadLimits) -> u64 {
+    let processors = std::thread::available_parallelism().map_or(1, |count| count.get() as u64);
+    (limits.compile_memory_bytes_max / BYTES_PER_THREAD).clamp(1, processors)
 }
 
-fn read_response(mut stdout: impl Read, artifact_bytes_max: u64) -> io::Result<(u8, Vec<u8>)> {
+fn read_response(mut stdout: impl Read, artifact_bytes_max: u64) -> Response {
     let mut status = [0];
     stdout.read_exact(&mut status)?;
     let mut length = [0; 8];
@@ -119,10 +153,7 @@ fn exit_error(
         return LoadError::CompileTimeout(limits.compile_ms_max);
     }
     if signal == Some(SIGABRT) || stderr.contains("memory allocation") {
-        return LoadError::CompileMemory(format!(
-            "the limit is {} bytes (memory.compiler-max)",
-            limits.compile_memory_bytes_max
-        ));
+        return memory_monitor::limit_error(limits);
     }
     let exit =
         exit_status.map_or_else(|| "exit status unknown".into(), |status| status.to_string());
@@ -133,9 +164,9 @@ fn exit_error(
 struct ChildProcess(Child);
 
 impl ChildProcess {
-    fn start(mut command: Command) -> Result<Self, LoadError> {
+    fn start(mut command: Command, threads: u64) -> Result<Self, LoadError> {
         // The node's environment may have secrets. The child can't read the limits of its cgroup itself.
-        command.env_clear().env("RAYON_NUM_THREADS", processors().to_string());
+        command.env_clear().env("RAYON_NUM_THREADS", threads.to_string());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.spawn().map(Self).map_err(|error| {
             let program = command.get_program().display();

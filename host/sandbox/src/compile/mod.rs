@@ -1,8 +1,8 @@
 //! Compilation with limits on time and memory.
 //!
 //! A compiler can't be interrupted, but a process can. So a node compiles in a child process. The
-//! child limits its own memory and processor time, has a low priority, and is killed at the
-//! timeout.
+//! child limits its own processor time and has a low priority. The parent kills the child at the
+//! timeout, or when the child has too much memory.
 //!
 //! Tests and tools can compile on a thread of their own process instead. At the timeout the caller
 //! gets an error, but the compilation goes on, and no other compilation starts before it ends.
@@ -10,7 +10,9 @@
 mod child_process;
 mod compile_lock;
 mod in_process;
+#[cfg(target_os = "linux")]
 mod isolation;
+mod memory_monitor;
 mod worker;
 
 use std::{fmt, process::Command, sync::Arc, time::Duration};

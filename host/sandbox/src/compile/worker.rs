@@ -8,10 +8,9 @@ use std::{
     process::ExitCode,
 };
 
-use rustix::process::{Resource, Rlimit, Signal};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
-use super::isolation::isolate;
 use crate::engine::EngineSettings;
 
 /// The first bytes of a request. They reveal a process that was started by hand.
@@ -20,6 +19,9 @@ pub(super) const MAGIC: &[u8; 8] = b"stead-c1";
 const HEADER_BYTES_MAX: u32 = 4 << 10;
 /// How much the child's priority is lowered.
 const NICENESS: i32 = 10;
+/// Room for mappings that are never written: the allocator's reserve and the stacks of threads.
+#[cfg(target_os = "linux")]
+const UNUSED_MAPPINGS_BYTES: u64 = 2 << 30;
 
 /// The header of a request. The component's bytes follow.
 #[derive(Debug, Serialize, Deserialize)]
@@ -40,7 +42,7 @@ pub(super) mod status {
     pub(in crate::compile) const FAILED: u8 = 3;
 }
 
-/// The main function of a compiler process. It limits the process's memory and processor time,
+/// The main function of a compiler process. It limits the process's processor time,
 /// reads a component from `input`, and writes the machine code to `output`.
 pub fn compile_worker_main(mut input: impl Read, mut output: impl Write) -> ExitCode {
     let (status, body) = match read_request(&mut input) {
@@ -68,7 +70,8 @@ fn read_request(input: &mut impl Read) -> io::Result<(RequestHeader, Vec<u8>)> {
     input.take(length.into()).read_to_end(&mut header)?;
     let header: RequestHeader = postcard::from_bytes(&header).map_err(io::Error::other)?;
     limit_process(&header)?;
-    isolate().map_err(io::Error::other)?;
+    #[cfg(target_os = "linux")]
+    super::isolation::isolate().map_err(io::Error::other)?;
     let mut component = Vec::new();
     input.take(header.component_bytes).read_to_end(&mut component)?;
     if component.len() as u64 != header.component_bytes {
@@ -78,20 +81,28 @@ fn read_request(input: &mut impl Read) -> io::Result<(RequestHeader, Vec<u8>)> {
 }
 
 fn limit_process(header: &RequestHeader) -> io::Result<()> {
-    let at_most = |max| Rlimit { current: Some(max), maximum: Some(max) };
-    // The limit is on written memory, not on address space: allocators reserve much address space
-    // for each thread and may never use it.
-    rustix::process::setrlimit(Resource::Data, at_most(header.memory_bytes_max))?;
-    rustix::process::setrlimit(Resource::Cpu, at_most(header.processor_seconds_max))?;
-    rustix::process::setrlimit(Resource::Core, at_most(0))?;
+    lower_limit(Resource::Cpu, header.processor_seconds_max)?;
+    lower_limit(Resource::Core, 0)?;
     // The process also works at normal priority.
     let _ = rustix::process::nice(NICENESS);
-    // If the machine or the container runs out of memory, the kernel ends this process and not the
-    // node. Without /proc the process works as well.
-    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-    // The process ends with its parent.
-    rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
+    #[cfg(target_os = "linux")]
+    {
+        // The parent enforces the memory limit. This much higher one holds while the parent is suspended.
+        let mapped_bytes_max = header.memory_bytes_max.saturating_mul(2);
+        lower_limit(Resource::Data, mapped_bytes_max.saturating_add(UNUSED_MAPPINGS_BYTES))?;
+        // If the machine runs out of memory, the kernel ends this process and not the node. Without
+        // /proc the process works as well.
+        let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
+        // The process ends with its parent.
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+    }
     Ok(())
+}
+
+/// Keeps an inherited limit that is lower: raising it needs privileges.
+fn lower_limit(resource: Resource, max: u64) -> io::Result<()> {
+    let max = Some(getrlimit(resource).maximum.map_or(max, |inherited| inherited.min(max)));
+    Ok(setrlimit(resource, Rlimit { current: max, maximum: max })?)
 }
 
 fn compile(header: &RequestHeader, component: &[u8]) -> (u8, Vec<u8>) {

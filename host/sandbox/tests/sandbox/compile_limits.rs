@@ -167,6 +167,14 @@ fn compilation_above_the_memory_limit_fails() {
     assert!(!error.is_host_error());
 }
 
+/// The component is not to blame: it may compile when the host has freed memory.
+#[test]
+fn compiler_yields_to_a_host_that_is_short_of_memory() {
+    let load = LoadLimits { host_and_compiler_bytes_max: 1 << 20, ..LoadLimits::default() };
+    let error = load_error(&slow_bomb(), child_compiler(), load);
+    assert!(error.is_host_error() && error.to_string().contains("memory.total"), "{error:?}");
+}
+
 #[test]
 fn slow_compilation_in_process_blocks_only_others() {
     // The faulty guest compiles within this time even on a busy machine.

@@ -24,7 +24,7 @@ section! {
         /// The directory for the machine code of components. Nodes of one user on one machine may share
         /// it, and then compile each component once. Empty means `compiled` in the data directory.
         compile_cache: String = "";
-        /// Threads that run entity code. 0 means one per core.
+        /// Threads that run entity code. 0 means one per core, or fewer if the node has little memory.
         worker_threads: u32 = "0", 0 => 1024;
         /// How long a stopping node waits for accepted requests to finish.
         stop_timeout: Duration = "15s", Duration::ZERO => 3600 * SECOND;
@@ -208,8 +208,9 @@ section! {
         mailbox_max: u32 = "1024", 1 => 1_000_000;
         /// Maximum number of requests queued in one partition. Further requests get 429.
         partition_mailbox_max: u32 = "16384", 1 => 10_000_000;
-        /// Maximum number of entities in memory. Beyond it, the longest idle are passivated.
-        active_max: u64 = "1000000", 1 => 1_000_000_000;
+        /// Maximum number of entities in memory. Beyond it, the longest idle are passivated. 0 means
+        /// a million, or fewer if the node has less than 8 GiB.
+        active_max: u64 = "0", 1 => 1_000_000_000;
         /// An entity without requests for this long is passivated: removed from memory.
         idle_timeout: Duration = "10m", SECOND => 365 * DAY;
         /// Maximum number of entities that one partition activates at the same time.
@@ -236,22 +237,28 @@ section! {
 
 section! {
     /// Memory of the node. The defaults depend on the memory that the node may use: that of the
-    /// machine, or less if its cgroup or `ulimit -v` limits it.
+    /// machine, or less if `total`, its cgroup or `ulimit -v` limits it.
     MemorySection in "memory" {
+        /// The memory for all nodes that share the machine, with their child processes. 0, or more
+        /// than the machine or cgroup has, means all of it.
+        total: ByteSize = "0B", ByteSize::mib(256) => ByteSize::gib(65_536);
         /// How many nodes share the memory of the machine or cgroup. Each derives its defaults from
         /// an equal share. `stead up` sets it.
         nodes: u32 = "1", 1 => 1000;
         /// Maximum memory of all entity code. Further requests that need memory get 503. 0 means
-        /// half of the node's memory that `store-caches` leaves.
+        /// what the other limits leave, and at most half of the node's memory.
         guests_max: ByteSize = "0B", ByteSize(0) => ByteSize::gib(4096);
-        /// Maximum memory for compiling a component. 0 means a quarter of the node's memory, and at
-        /// most 4 GiB.
+        /// Maximum memory for compiling a component. 0 means half of the node's memory up to 1 GiB,
+        /// or a quarter up to 4 GiB if that is more.
         compiler_max: ByteSize = "0B", ByteSize(0) => ByteSize::gib(64);
+        /// Maximum memory for building views and for the processes that query them. Less allows fewer
+        /// and smaller queries. 0 means an eighth of the node's memory. Views use at most 1472 MiB.
+        views_max: ByteSize = "0B", ByteSize::mib(48) => ByteSize::gib(4096);
         /// Maximum memory for the lines and headers of requests that are being received. It limits
         /// the number of connections, because each can have a request with the maximum size.
         /// Further connections and requests get 503. 0 means a sixteenth of the node's memory.
         request_heads_max: ByteSize = "0B", ByteSize::mib(1) => ByteSize::gib(4096);
-        /// Cache size of all partition stores together. 0 means an eighth of the node's memory, and
+        /// Cache size of all partition stores together. 0 means a sixteenth of the node's memory, and
         /// at most 256 MiB.
         store_caches: ByteSize = "0B", ByteSize::mib(16) => ByteSize::gib(4096);
     }
@@ -268,7 +275,8 @@ section! {
         /// Maximum size of the log between two checkpoints of a partition's store.
         checkpoint_size: ByteSize = "32MiB", ByteSize::kib(64) => ByteSize::gib(4);
         /// How much log is kept for lagging replicas. A replica that lacks more needs a
-        /// snapshot of the whole partition. A starting node reads all of this log.
+        /// snapshot of the whole partition. A starting node reads all of this log. At most a
+        /// quarter of the disk is used.
         log_retention_size: ByteSize = "1GiB", ByteSize(0) => ByteSize::gib(4);
         /// How long log is kept for lagging replicas.
         log_retention_age: Duration = "1h", Duration::ZERO => 30 * DAY;

@@ -17,7 +17,7 @@ const ADDRESS_PREFIX: &str = "listening on ";
 /// Runs the echo server until standard input is closed. This is the child process of
 /// [`EchoServer::start_process`].
 pub fn run_echo_server() -> Result<(), CliError> {
-    let runtime = runtime::multi_thread()?;
+    let runtime = runtime::multi_thread(None)?;
     let served: io::Result<()> = runtime.block_on(async {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         println!("{ADDRESS_PREFIX}{}", listener.local_addr()?);

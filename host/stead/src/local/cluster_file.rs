@@ -3,7 +3,7 @@
 
 use std::{
     fs,
-    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket},
+    net::SocketAddr,
     path::{Path, PathBuf},
 };
 
@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     node::LocalNode,
+    ports,
     process::{Process, ProcessState},
 };
 use crate::error::CliError;
@@ -20,19 +21,15 @@ const DIRECTORY_VARIABLE: &str = "STEAD_UP_DIR";
 const DIRECTORY_DEFAULT: &str = ".stead-up";
 const FILE: &str = "cluster.json";
 
-/// The preferred ports of the first node start here.
-const FIRST_PORT: u16 = 8080;
-/// Each further node prefers ports that are this much higher.
-const PORTS_PER_NODE: u16 = 10;
-/// How many random ports are tried if the preferred one is in use.
-const RANDOM_PORTS_MAX: usize = 16;
-
 /// The local cluster, as described in its file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct LocalCluster {
     /// The number of partitions. Fixed when the cluster is created.
     pub partitions: u16,
+    /// The first port of the first node, if the user has chosen it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_port: Option<u16>,
     /// The nodes, by number.
     pub nodes: Vec<LocalNode>,
     /// The `stead up` process that runs the nodes.
@@ -75,7 +72,7 @@ pub fn discover_node() -> Result<Option<LocalNode>, CliError> {
 impl LocalCluster {
     /// Creates a cluster without nodes.
     pub fn new(partitions: u16) -> Self {
-        Self { partitions, nodes: Vec::new(), supervisor: None, ready: false }
+        Self { partitions, first_port: None, nodes: Vec::new(), supervisor: None, ready: false }
     }
 
     /// Reads the file, if there is one.
@@ -120,18 +117,29 @@ impl LocalCluster {
             .map_err(|error| CliError::file("write", &path, &error))
     }
 
-    /// Adds a node with ports that are free now.
-    pub fn add_node(&mut self) -> Result<(), CliError> {
-        let index = u16::try_from(self.nodes.len()).unwrap_or(u16::MAX);
-        let first = FIRST_PORT.saturating_add(index.saturating_mul(PORTS_PER_NODE));
-        let used: Vec<SocketAddr> =
-            self.nodes.iter().flat_map(|node| [node.ingress, node.admin, node.peers]).collect();
-        let no_port = |error| CliError::failed(format!("no free port for another node: {error}"));
-        let ingress = free_address(first, &used).map_err(no_port)?;
-        let admin = free_address(first.saturating_add(1), &used).map_err(no_port)?;
-        let peers = free_address(first.saturating_add(2), &used).map_err(no_port)?;
+    /// Adds a node. Unless the user has chosen the ports, it gets ports that are free now. Returns the
+    /// addresses that it would have preferred.
+    pub fn add_node(&mut self) -> Result<Vec<SocketAddr>, CliError> {
+        let first_port = self.first_port.unwrap_or(ports::FIRST_PORT_DEFAULT);
+        let preferred = ports::preferred_addresses(first_port, self.nodes.len())?;
+        let mut addresses = preferred;
+        let mut used: Vec<_> = self.nodes.iter().flat_map(LocalNode::addresses).collect();
+        for address in addresses.iter_mut().filter(|_| self.first_port.is_none()) {
+            *address = ports::free_address(*address, &used)?;
+            used.push(*address);
+        }
+        let [ingress, admin, peers] = addresses;
         let name = (self.nodes.len() + 1).to_string();
         self.nodes.push(LocalNode { name, id: None, ingress, admin, peers, process: None });
+        Ok(preferred.into_iter().filter(|address| !addresses.contains(address)).collect())
+    }
+
+    /// Moves all nodes to the ports from this one on.
+    pub fn set_first_port(&mut self, first_port: u16) -> Result<(), CliError> {
+        self.first_port = Some(first_port);
+        for (index, node) in self.nodes.iter_mut().enumerate() {
+            [node.ingress, node.admin, node.peers] = ports::preferred_addresses(first_port, index)?;
+        }
         Ok(())
     }
 
@@ -148,7 +156,7 @@ impl LocalCluster {
         let matches = |node: &&LocalNode| {
             let id = node.id.as_deref().unwrap_or_default();
             name.len() >= 2 && id.starts_with(&name.to_ascii_lowercase())
-                || [node.ingress, node.admin, node.peers].iter().any(|at| at.to_string() == name)
+                || node.addresses().iter().any(|at| at.to_string() == name)
         };
         let found: Vec<&LocalNode> = self.nodes.iter().filter(matches).collect();
         let problem = match found.as_slice() {
@@ -160,26 +168,6 @@ impl LocalCluster {
         Err(CliError::usage(format!("{problem} {name:?}"))
             .hint(format!("its nodes are {}", known.join(", "))))
     }
-}
-
-/// An address on loopback whose port is free for TCP and UDP, preferably with this port.
-fn free_address(preferred_port: u16, used: &[SocketAddr]) -> std::io::Result<SocketAddr> {
-    let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    let mut last_error = None;
-    // The kernel chooses a random port for port 0.
-    for port in std::iter::once(preferred_port).chain(std::iter::repeat_n(0, RANDOM_PORTS_MAX)) {
-        let bound = TcpListener::bind(SocketAddr::new(loopback, port)).and_then(|listener| {
-            let address = listener.local_addr()?;
-            UdpSocket::bind(address)?;
-            Ok(address)
-        });
-        match bound {
-            Ok(address) if !used.contains(&address) => return Ok(address),
-            Ok(_) => {}
-            Err(error) => last_error = Some(error),
-        }
-    }
-    Err(last_error.unwrap_or_else(|| std::io::Error::other("all tried ports are in use")))
 }
 
 #[cfg(test)]

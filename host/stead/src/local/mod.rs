@@ -5,6 +5,7 @@
 
 mod cluster_file;
 mod node;
+mod ports;
 mod process;
 mod start_request;
 mod supervisor;

@@ -36,6 +36,11 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
+    /// The addresses of the ingress, of the admin API, and for other nodes.
+    pub fn addresses(&self) -> [SocketAddr; 3] {
+        [self.ingress, self.admin, self.peers]
+    }
+
     /// The node's data directory. `cluster_directory` is that of the local cluster.
     pub fn data_directory(&self, cluster_directory: &Path) -> PathBuf {
         cluster_directory.join(format!("node-{}", self.name))

@@ -1,10 +1,11 @@
 //! Processes that are identified in a file. They may have exited, and the kernel may have
 //! reused their pids.
 
-use std::io;
+use std::{io, process::Command};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 
 /// A process, identified by its pid and start time. Unlike a pid, this is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct Process {
     /// The process id.
     pub pid: u32,
-    /// When the process started, in clock ticks since boot.
+    /// When the process started, in clock ticks since boot. Without `/proc`, a hash of that time.
     pub start_ticks: u64,
 }
 
@@ -70,6 +71,21 @@ struct Stat {
 }
 
 fn read_stat(pid: u32) -> Option<Stat> {
+    if cfg!(target_os = "linux") { stat_from_proc(pid) } else { stat_from_ps(pid) }
+}
+
+fn stat_from_ps(pid: u32) -> Option<Stat> {
+    let mut ps = Command::new("ps");
+    ps.args(["-o", "state=", "-o", "lstart=", "-p", &pid.to_string()]);
+    // The start time must have the same text in every shell.
+    let output = ps.env("LC_ALL", "C").env("TZ", "UTC").output().ok()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let (state, start) = text.trim().split_once(' ')?;
+    let start_ticks = u64::from_le_bytes(*Sha256::digest(start.trim()).first_chunk()?);
+    Some(Stat { state: state.chars().next()?, threads: 1, start_ticks })
+}
+
+fn stat_from_proc(pid: u32) -> Option<Stat> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The second field is the program's name, which may contain anything, also parentheses.
     let (_, fields) = text.rsplit_once(") ")?;
@@ -92,6 +108,18 @@ mod tests {
         let other = Process { start_ticks: own.start_ticks + 1, ..own };
         assert_eq!(other.state(), ProcessState::Exited);
         assert!(!other.signal(Signal::KILL).expect("nothing is sent"));
+    }
+
+    #[test]
+    fn ps_shows_a_paused_process_and_its_end() {
+        let mut child = Command::new("sleep").arg("60").spawn().expect("started");
+        let process = Process::from_pid(child.id()).expect("the child runs");
+        assert!(process.signal(Signal::STOP).expect("sent"));
+        let is_paused = |_| stat_from_ps(process.pid).is_some_and(|stat| stat.state == 'T');
+        let was_paused = (0..1_000).any(is_paused);
+        child.kill().expect("sent");
+        child.wait().expect("exited");
+        assert!(was_paused && stat_from_ps(process.pid).is_none());
     }
 
     /// Its ports would still be in use.

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     fs::{self, File, TryLockError},
+    net::SocketAddr,
     os::unix::process::{CommandExt as _, ExitStatusExt as _},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
@@ -12,7 +13,9 @@ use std::{
 use rustix::process::Signal;
 use stead_model::PartitionCount;
 
-use super::{LocalCluster, LocalNode, Process, ProcessState, start_request::take_start_request};
+use super::{
+    LocalCluster, LocalNode, Process, ProcessState, ports, start_request::take_start_request,
+};
 use crate::error::CliError;
 
 const NODES_DEFAULT: usize = 3;
@@ -32,6 +35,8 @@ pub struct Supervisor {
     children: BTreeMap<usize, Child>,
     /// Settings for all nodes, as `section.key=value`.
     settings: Vec<String>,
+    /// The default addresses that new nodes did not get.
+    busy_addresses: Vec<SocketAddr>,
     /// Held while this process runs, so that only one `stead up` uses the directory.
     _lock: File,
 }
@@ -52,6 +57,7 @@ impl Supervisor {
         directory: &Path,
         nodes: Option<usize>,
         partitions: Option<u16>,
+        first_port: Option<u16>,
         settings: Vec<String>,
     ) -> Result<Self, CliError> {
         fs::create_dir_all(directory)
@@ -83,9 +89,16 @@ impl Supervisor {
             ))
             .hint("a local cluster can't shrink; `stead node drain` empties a node"));
         }
-        while cluster.nodes.len() < nodes {
-            cluster.add_node()?;
+        cluster.nodes.iter().for_each(wait_for_earlier_process);
+        if let Some(first_port) = first_port {
+            cluster.set_first_port(first_port)?;
         }
+        let mut busy_addresses = Vec::new();
+        while cluster.nodes.len() < nodes {
+            busy_addresses.extend(cluster.add_node()?);
+        }
+        // Before the file is saved, so that a busy port changes nothing.
+        cluster.nodes.iter().try_for_each(|node| ports::check_free(node.addresses()))?;
         cluster.ready = false;
         cluster.supervisor = Process::from_pid(std::process::id());
         // Drop requests that an earlier supervisor did not handle.
@@ -93,7 +106,14 @@ impl Supervisor {
             take_start_request(&directory, node);
         }
         cluster.save(&directory)?;
-        Ok(Self { directory, cluster, children: BTreeMap::new(), settings, _lock: lock })
+        Ok(Self {
+            directory,
+            cluster,
+            children: BTreeMap::new(),
+            settings,
+            busy_addresses,
+            _lock: lock,
+        })
     }
 
     /// The cluster, as saved in its file.
@@ -104,6 +124,11 @@ impl Supervisor {
     /// The absolute path of the cluster's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
+    }
+
+    /// The default addresses that were in use, so that new nodes got random ports instead.
+    pub fn busy_addresses(&self) -> &[SocketAddr] {
+        &self.busy_addresses
     }
 
     /// Starts all nodes.
@@ -121,10 +146,6 @@ impl Supervisor {
         else {
             return Ok(());
         };
-        let deadline = Instant::now() + EXIT_TIMEOUT;
-        while node.state() != ProcessState::Exited && Instant::now() < deadline {
-            std::thread::sleep(POLL_INTERVAL);
-        }
         let child = self
             .node_command(node)?
             .spawn()
@@ -260,6 +281,13 @@ impl Drop for Supervisor {
     }
 }
 
+fn wait_for_earlier_process(node: &LocalNode) {
+    let deadline = Instant::now() + EXIT_TIMEOUT;
+    while node.state() != ProcessState::Exited && Instant::now() < deadline {
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
 async fn wait_for_exit(child: &mut Child, timeout: Duration) -> Option<ExitStatus> {
     let start = Instant::now();
     loop {
@@ -304,7 +332,8 @@ mod tests {
     fn nodes_share_the_memory_unless_the_user_decides() {
         let directory = tempfile::tempdir().expect("a directory");
         let set = vec!["memory.nodes=1".to_owned()];
-        let supervisor = Supervisor::open(directory.path(), Some(4), None, set).expect("opened");
+        let supervisor =
+            Supervisor::open(directory.path(), Some(4), None, None, set).expect("opened");
         let node = supervisor.cluster().nodes.first().expect("four nodes");
         let command = supervisor.node_command(node).expect("a command");
         let arguments: Vec<_> = command.get_args().filter_map(|text| text.to_str()).collect();

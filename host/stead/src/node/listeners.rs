@@ -5,6 +5,7 @@ use std::{net::SocketAddr, path::PathBuf};
 use stead_ingress::{Listener, TlsCertificate};
 use tokio::net::TcpListener;
 
+use super::describe_busy_port;
 use crate::{config::NodeConfig, error::CliError};
 
 pub struct Listeners {
@@ -93,7 +94,9 @@ fn listen(setting: &str, address: SocketAddr) -> Result<TcpListener, CliError> {
     stead_ingress::listen(address).map_err(|cause| {
         let error = CliError::failed(format!("{setting}: could not listen on {address}: {cause}"));
         match cause.kind() {
-            std::io::ErrorKind::AddrInUse => error.hint("is another node running?"),
+            std::io::ErrorKind::AddrInUse => {
+                error.hint(describe_busy_port(address)).hint("is another node running?")
+            }
             std::io::ErrorKind::PermissionDenied => {
                 error.hint("ports below 1024 need privileges; choose a higher port")
             }

@@ -1,17 +1,26 @@
 //! The memory that the node may use, from which the limits of its parts are derived.
 
-use std::path::Path;
+use std::{path::Path, process::Command};
 
 use rustix::process::{Resource, getrlimit};
 
-/// The memory of the machine or the process's cgroup, divided by the number of nodes that share it.
-/// Less if `ulimit -v` limits it: that limit is for each process.
-pub fn memory_limit(nodes: u32) -> u64 {
+use crate::config::ByteSize;
+
+/// The memory of the machine or the process's cgroup, or `total` if that is set and lower, divided by the
+/// number of nodes that share it. Less if `ulimit -v` limits it: that limit is for each process.
+pub fn memory_limit(total: ByteSize, nodes: u32) -> u64 {
     let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let cgroup = cgroup_limit(&groups, Path::new("/sys/fs/cgroup"));
-    let shared = [machine_memory(), cgroup].into_iter().flatten().min().unwrap_or(u64::MAX);
+    let machine = if cfg!(target_os = "macos") { macos_memory() } else { machine_memory() };
+    let set = Some(total.0).filter(|bytes| *bytes > 0);
+    let shared = [machine, cgroup, set].into_iter().flatten().min().unwrap_or(u64::MAX);
     let share = shared / u64::from(nodes.max(1));
     getrlimit(Resource::As).current.map_or(share, |limit| share.min(limit))
+}
+
+fn macos_memory() -> Option<u64> {
+    let output = Command::new("/usr/sbin/sysctl").args(["-n", "hw.memsize"]).output().ok()?;
+    String::from_utf8_lossy(&output.stdout).trim().parse().ok()
 }
 
 fn machine_memory() -> Option<u64> {
@@ -70,7 +79,10 @@ mod tests {
 
     #[test]
     fn this_process_has_a_limit() {
-        assert!((1 << 26..u64::MAX).contains(&memory_limit(1)));
-        assert!(memory_limit(1_000) < memory_limit(1), "nodes share the machine's memory");
+        let machine = memory_limit(ByteSize(0), 1);
+        assert!((1 << 26..u64::MAX).contains(&machine));
+        assert!(memory_limit(ByteSize(0), 1_000) < machine, "nodes share the machine's memory");
+        assert_eq!(memory_limit(ByteSize::mib(60), 3), 20 << 20);
+        assert_eq!(memory_limit(ByteSize(u64::MAX), 1), machine, "a setting adds no memory");
     }
 }

@@ -1,11 +1,15 @@
 //! The node process: binds its addresses, opens the cluster node, serves until shutdown.
 
+#[cfg(target_os = "linux")]
+mod huge_pages;
 mod listeners;
 pub mod logging;
+mod memory_budget;
 mod memory_limit;
 mod open_files_limit;
 mod options;
 mod parent_death;
+mod port_holder;
 mod shutdown;
 pub mod worker_process;
 
@@ -14,13 +18,17 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use futures::FutureExt as _;
 use stead_cluster::{Cluster, ClusterThreads};
 use stead_ingress::{AdminOptions, serve_admin, serve_ingress, serve_monitoring};
-use tokio::{sync::oneshot, task::JoinHandle};
+use tokio::{runtime::Runtime, sync::oneshot, task::JoinHandle};
 
 pub use open_files_limit::raise_open_files_limit;
 pub use parent_death::exit_with_parent;
+pub use port_holder::describe_busy_port;
 pub use shutdown::Shutdown;
 
-use self::listeners::{Listeners, local_address};
+use self::{
+    listeners::{Listeners, local_address},
+    memory_budget::MemoryBudget,
+};
 use crate::{config::NodeConfig, error::CliError, runtime};
 
 /// The addresses of a running node.
@@ -37,7 +45,7 @@ pub fn run(config: NodeConfig) -> Result<(), CliError> {
     make_new_files_private();
     let [ingress, admin] = [&config.ingress.tls_certificate, &config.admin.tls_certificate]
         .map(|certificate| if certificate.is_some() { "https" } else { "http" });
-    runtime::multi_thread()?.block_on(async {
+    runtime(&config)?.block_on(async {
         let shutdown = Shutdown::on_signals()?;
         run_until(config, shutdown, |addresses| {
             tracing::info!(
@@ -48,6 +56,20 @@ pub fn run(config: NodeConfig) -> Result<(), CliError> {
         })
         .await
     })
+}
+
+/// Creates the runtime for a node with these settings.
+pub fn runtime(config: &NodeConfig) -> Result<Runtime, CliError> {
+    let memory = memory_budget(config);
+    // Before the threads start: each touches pages of its own.
+    #[cfg(target_os = "linux")]
+    huge_pages::disable_if_small(memory.total);
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    runtime::multi_thread(Some(memory.threads(cores)).filter(|threads| *threads < cores))
+}
+
+fn memory_budget(config: &NodeConfig) -> MemoryBudget {
+    MemoryBudget::new(config, memory_limit::memory_limit(config.memory.total, config.memory.nodes))
 }
 
 /// Lets only this process's user read the files that it creates from now on.
@@ -68,8 +90,8 @@ pub async fn run_until(
         ingress: local_address(&ingress.socket)?,
         admin: local_address(&admin.socket)?,
     };
-    let node_bytes = memory_limit::memory_limit(config.memory.nodes);
-    let memory = options::MemoryLimits::new(&config, node_bytes);
+    let memory = memory_budget(&config);
+    memory.log();
     let node_options = options::node(&config, &memory)?;
     let egress = options::egress(&config);
     let cluster_options = options::cluster(&config, addresses.ingress)?;
@@ -100,9 +122,8 @@ pub async fn run_until(
         tokio::spawn(serve_monitoring(listener, service, stop_serving.requested().boxed()))
     }));
     let runtime = tokio::runtime::Handle::current();
-    let query_command = Arc::new(worker_process::query_command);
-    let open =
-        move || Cluster::open(node_options, egress, query_command, cluster_options, &runtime);
+    let views = options::views(&memory);
+    let open = move || Cluster::open(node_options, egress, views, cluster_options, &runtime);
     let (cluster, threads) = tokio::task::spawn_blocking(open)
         .await
         .map_err(|error| CliError::failed(format!("could not open the node: {error}")))?

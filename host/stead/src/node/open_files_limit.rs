@@ -4,13 +4,18 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Enough for 10,000 connections and the files of all stores. Less is worth a warning.
 const OPEN_FILES_MIN: u64 = 16_384;
+/// The limits that are tried, in this order, if the system refuses the hard limit.
+const FALLBACK_LIMITS: [u64; 3] = [61_440, 24_576, 10_240];
 
 /// Raises the soft limit to the hard limit. Returns the limit that is now in force.
 pub fn raise_open_files_limit() -> u64 {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
+    let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum: limit.maximum });
+    // macOS reports no hard limit, but refuses more than `kern.maxfilesperproc`.
+    let fallbacks = FALLBACK_LIMITS.into_iter().filter(|max| limit.current < Some(*max));
     if limit.current != limit.maximum
-        && let Err(error) = setrlimit(Resource::Nofile, raised)
+        && let Err(error) =
+            fallbacks.fold(raise(limit.maximum), |raised, max| raised.or_else(|_| raise(Some(max))))
     {
         tracing::warn!(%error, "could not raise the limit of open files");
     }

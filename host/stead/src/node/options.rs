@@ -8,7 +8,7 @@ use std::{
 
 use stead_cluster::{
     AdvertisedAddresses, ClusterOptions, EgressOptions, PlacementSettings, Replicas,
-    SnapshotTransferLimits,
+    SnapshotTransferLimits, ViewOptions,
 };
 use stead_ingress::{AdminOptions, BodyLimits, ConnectionLimits, IngressOptions};
 use stead_model::{FormatLevel, NodeId};
@@ -17,28 +17,29 @@ use stead_node::{
 };
 use stead_telemetry::ExporterOptions;
 
-use super::worker_process;
+use super::{describe_busy_port, memory_budget::MemoryBudget, worker_process};
 use crate::{
     config::{Bootstrap, ByteSize, NodeConfig, duration},
     error::CliError,
 };
 
 /// Options of the ingress.
-pub fn ingress(config: &NodeConfig, memory: &MemoryLimits, open_files_max: u64) -> IngressOptions {
-    let heads_bytes_max = memory.request_heads_bytes_max - admin_heads_bytes_max(memory);
+pub fn ingress(config: &NodeConfig, memory: &MemoryBudget, open_files_max: u64) -> IngressOptions {
+    let heads_bytes_max = memory.request_heads - admin_heads_bytes_max(memory);
     let (setting, max) = ("ingress.connections-max", config.ingress.connections_max);
     IngressOptions {
         connections: connections(config, setting, max, open_files_max, heads_bytes_max),
-        bodies: bodies(config, memory.bodies_bytes_max),
+        bodies: bodies(config, size(memory.bodies)),
         requests: config.request_limits(),
         shows_failure_details: config.ingress.failure_details,
     }
 }
 
 /// Options of the admin API.
-pub fn admin(config: &NodeConfig, memory: &MemoryLimits, open_files_max: u64) -> AdminOptions {
-    // Enough for four uploads of the maximum size at once.
-    let bodies_bytes_max = config.admin.component_size_max.as_usize().saturating_mul(4);
+pub fn admin(config: &NodeConfig, memory: &MemoryBudget, open_files_max: u64) -> AdminOptions {
+    // Enough for one to four uploads of the maximum size at once.
+    let component = config.admin.component_size_max.0;
+    let bodies_bytes_max = size((memory.total / 16).clamp(component, component * 4));
     let heads_bytes_max = admin_heads_bytes_max(memory);
     let (setting, max) = ("admin.connections-max", config.admin.connections_max);
     let connections = connections(config, setting, max, open_files_max, heads_bytes_max);
@@ -55,12 +56,12 @@ pub fn admin(config: &NodeConfig, memory: &MemoryLimits, open_files_max: u64) ->
 }
 
 /// The admin API's part of the memory for the heads of requests.
-fn admin_heads_bytes_max(memory: &MemoryLimits) -> u64 {
-    memory.request_heads_bytes_max / 8
+fn admin_heads_bytes_max(memory: &MemoryBudget) -> u64 {
+    memory.request_heads / 8
 }
 
 /// Options of the node itself. Opens its data directory.
-pub fn node(config: &NodeConfig, memory: &MemoryLimits) -> Result<NodeOptions, CliError> {
+pub fn node(config: &NodeConfig, memory: &MemoryBudget) -> Result<NodeOptions, CliError> {
     let directory = &stead_cluster::data_directory(&config.node.data)?;
     let disk = RealDisk::open(&directory.join("journal")).map_err(|error| {
         CliError::failed(format!(
@@ -69,14 +70,26 @@ pub fn node(config: &NodeConfig, memory: &MemoryLimits) -> Result<NodeOptions, C
         ))
         .hint("node.data, or --data, sets the data directory")
     })?;
+    let disk_bytes = disk_bytes(directory);
     Ok(NodeOptions {
         directory: directory.clone(),
         disk: Arc::new(disk),
-        journal: journal(config, memory),
-        sandbox: sandbox(config, directory, memory),
+        journal: journal(config, memory, disk_bytes),
+        sandbox: sandbox(config, directory, memory, disk_bytes),
         engine: engine(config, memory),
-        workers: config.worker_threads(),
+        workers: match config.node.worker_threads {
+            0 => memory.threads(config.worker_threads()),
+            _ => config.worker_threads(),
+        },
     })
+}
+
+/// Options of the views.
+pub fn views(memory: &MemoryBudget) -> ViewOptions {
+    ViewOptions {
+        query_command: Arc::new(worker_process::query_command),
+        memory_bytes_max: memory.views,
+    }
 }
 
 /// What entities can reach outside the cluster.
@@ -106,8 +119,15 @@ pub fn cluster(
         return Ok(None);
     }
     let bind_error = |error: std::io::Error| {
-        CliError::failed(format!("cluster.listen: could not listen on {}: {error}", section.listen))
-            .hint("the port is needed for both TCP and UDP; is another node running?")
+        let failure = CliError::failed(format!(
+            "cluster.listen: could not listen on {}: {error}",
+            section.listen
+        ));
+        match error.kind() {
+            std::io::ErrorKind::AddrInUse => failure.hint(describe_busy_port(section.listen)),
+            _ => failure,
+        }
+        .hint("the port is needed for both TCP and UDP; is another node running?")
     };
     let peers = TcpListener::bind(section.listen).map_err(bind_error)?;
     let listen = peers.local_addr().map_err(bind_error)?;
@@ -165,82 +185,74 @@ fn advertised(config: &NodeConfig, listen: SocketAddr) -> Result<SocketAddr, Cli
     })
 }
 
-fn journal(config: &NodeConfig, memory: &MemoryLimits) -> JournalOptions {
+/// The size of a directory's file system. Unlimited if the system doesn't report it.
+fn disk_bytes(directory: &Path) -> u64 {
+    let size =
+        rustix::fs::statvfs(directory).map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize));
+    size.ok().filter(|bytes| *bytes > 0).unwrap_or(u64::MAX)
+}
+
+fn journal(config: &NodeConfig, memory: &MemoryBudget, disk_bytes: u64) -> JournalOptions {
+    let retention = config.journal.log_retention_size.min(ByteSize(disk_bytes / 4));
+    if retention < config.journal.log_retention_size {
+        tracing::info!("journal.log-retention-size is {retention}, a quarter of the disk");
+    }
+    let defaults = JournalOptions::default();
+    let buffer_bytes_max = size(memory.journal_buffer());
     JournalOptions {
         partitions: config.partitions(),
         segment_bytes: config.journal.segment_size.0,
         checkpoint_interval_ms: duration::as_ms(config.journal.checkpoint_age),
         checkpoint_bytes: config.journal.checkpoint_size.0,
-        cache_bytes: memory.store_caches_bytes,
+        cache_bytes: size(memory.store_caches),
         verify_stores: config.journal.verify_on_start,
-        log_retention_bytes: config.journal.log_retention_size.0,
+        log_retention_bytes: retention.0,
         log_retention_ms: duration::as_ms(config.journal.log_retention_age),
-        ..JournalOptions::default()
+        unwritten_bytes_max: defaults.unwritten_bytes_max.min(buffer_bytes_max),
+        log_cache_bytes: defaults.log_cache_bytes.min(buffer_bytes_max),
+        ..defaults
     }
 }
 
-/// The limits on the memory of the node's parts.
-#[derive(Debug, PartialEq, Eq)]
-pub struct MemoryLimits {
-    store_caches_bytes: usize,
-    guests_bytes_max: usize,
-    compiler_bytes_max: u64,
-    request_heads_bytes_max: u64,
-    bodies_bytes_max: usize,
-}
-
-impl MemoryLimits {
-    /// Derives the limits that aren't set from the memory that the node may use.
-    pub fn new(config: &NodeConfig, node_bytes: u64) -> Self {
-        let section = &config.memory;
-        let set_or = |set: ByteSize, default: u64| if set == ByteSize(0) { default } else { set.0 };
-        let store_caches = (node_bytes / 8).min(ByteSize::mib(256).0);
-        let store_caches = set_or(section.store_caches, store_caches);
-        let after_caches = node_bytes.saturating_sub(store_caches);
-        // Small nodes need some, too.
-        let guests = set_or(section.guests_max, (after_caches / 2).max(node_bytes / 8));
-        let largest_bodies = config.requests.body_size_max.0 * 2;
-        let bodies = (node_bytes / 16).min(ByteSize::mib(512).0).max(largest_bodies);
-        let bodies = set_or(config.ingress.bodies_size_max, bodies);
-        Self {
-            store_caches_bytes: ByteSize(store_caches).as_usize(),
-            guests_bytes_max: ByteSize(guests).as_usize(),
-            compiler_bytes_max: set_or(
-                section.compiler_max,
-                (node_bytes / 4).min(ByteSize::gib(4).0),
-            ),
-            request_heads_bytes_max: set_or(section.request_heads_max, node_bytes / 16),
-            bodies_bytes_max: ByteSize(bodies).as_usize(),
-        }
-    }
-}
-
-fn sandbox(config: &NodeConfig, directory: &Path, memory: &MemoryLimits) -> SandboxOptions {
+fn sandbox(
+    config: &NodeConfig,
+    directory: &Path,
+    memory: &MemoryBudget,
+    disk_bytes: u64,
+) -> SandboxOptions {
     let mut options = SandboxOptions::new(config.guest_limits());
     options.load = LoadLimits {
         component_bytes_max: config.admin.component_size_max.as_usize(),
-        compile_memory_bytes_max: memory.compiler_bytes_max,
+        compile_memory_bytes_max: memory.compiler,
+        host_and_compiler_bytes_max: memory.host_and_compiler(),
         ..LoadLimits::default()
     };
-    options.memory_bytes_max = memory.guests_bytes_max;
+    options.memory_bytes_max = size(memory.guests);
     options.cache_dir = Some(match config.node.compile_cache.as_str() {
         "" => directory.join("compiled"),
         shared => shared.into(),
     });
+    if config.node.compile_cache.is_empty() {
+        options.cache_bytes_max = options.cache_bytes_max.min(disk_bytes / 8);
+    }
     // Compile in a child process: its memory and time can be limited.
     options.compiler = Compiler::Child(Arc::new(worker_process::compile_command));
     options
 }
 
-fn engine(config: &NodeConfig, memory: &MemoryLimits) -> EngineConfig {
+fn engine(config: &NodeConfig, memory: &MemoryBudget) -> EngineConfig {
     let partitions = u64::from(config.node.partitions);
+    let active_max = match config.entities.active_max {
+        0 => memory.active_entities_max(),
+        set => set,
+    };
     // Entities are not spread evenly, so each partition may have an eighth more than its share.
-    let active_max = config.entities.active_max.div_ceil(partitions);
+    let active_max = active_max.div_ceil(partitions);
     EngineConfig {
         mailbox_max: count(config.entities.mailbox_max),
         queued_max: count(config.entities.partition_mailbox_max),
         active_max: usize::try_from(active_max + active_max / 8).unwrap_or(usize::MAX),
-        memory_bytes_max: memory.guests_bytes_max / usize::from(config.node.partitions).max(1),
+        memory_bytes_max: size(memory.guests) / usize::from(config.node.partitions).max(1),
         idle_ms_max: duration::as_ms(config.entities.idle_timeout),
         replays_max: count(config.entities.replays_max),
         quarantine_ms: duration::as_ms(config.entities.quarantine),
@@ -290,6 +302,10 @@ fn bodies(config: &NodeConfig, total_bytes_max: usize) -> BodyLimits {
     }
 }
 
+fn size(bytes: u64) -> usize {
+    ByteSize(bytes).as_usize()
+}
+
 fn count(count: u32) -> usize {
     usize::try_from(count).unwrap_or(usize::MAX)
 }
@@ -300,28 +316,10 @@ mod tests {
     use crate::config::Settings;
 
     #[test]
-    fn memory_limits_follow_from_the_nodes_memory() {
-        let mut config = NodeConfig::from_settings(&Settings::defaults());
-        let limits = |config: &NodeConfig, node: ByteSize| {
-            let limits = MemoryLimits::new(config, node.0);
-            let MemoryLimits { guests_bytes_max, bodies_bytes_max, .. } = limits;
-            let [compiler, heads] = [limits.compiler_bytes_max, limits.request_heads_bytes_max];
-            [guests_bytes_max as u64, compiler, heads, bodies_bytes_max as u64].map(|max| max >> 20)
-        };
-        assert_eq!(limits(&config, ByteSize::gib(2)), [896, 512, 128, 128]);
-        assert_eq!(limits(&config, ByteSize::gib(64)), [32_640, 4_096, 4_096, 512]);
-        config.memory.guests_max = ByteSize::mib(100);
-        config.memory.compiler_max = ByteSize::mib(200);
-        config.memory.request_heads_max = ByteSize::mib(300);
-        config.ingress.bodies_size_max = ByteSize::mib(400);
-        assert_eq!(limits(&config, ByteSize::gib(6)), [100, 200, 300, 400]);
-    }
-
-    #[test]
     fn small_node_accepts_fewer_connections() {
         let config = NodeConfig::from_settings(&Settings::defaults());
         let limits = |node: ByteSize| {
-            let memory = MemoryLimits::new(&config, node.0);
+            let memory = MemoryBudget::new(&config, node.0);
             let (ingress, admin) =
                 (ingress(&config, &memory, u64::MAX), admin(&config, &memory, u64::MAX));
             let [ingress, connections] =
@@ -333,11 +331,23 @@ mod tests {
         assert_eq!(limits(ByteSize::gib(2)), (1_194, 170, 85));
     }
 
+    #[test]
+    fn small_disk_keeps_less_log_and_machine_code() {
+        let config = NodeConfig::from_settings(&Settings::defaults());
+        let memory = MemoryBudget::new(&config, u64::MAX);
+        let limits_mib = |disk: ByteSize| {
+            let log = journal(&config, &memory, disk.0).log_retention_bytes;
+            [log >> 20, sandbox(&config, Path::new("data"), &memory, disk.0).cache_bytes_max >> 20]
+        };
+        assert_eq!(limits_mib(ByteSize::gib(1)), [256, 128]);
+        assert_eq!(limits_mib(ByteSize::gib(100)), [1_024, 4_096]);
+    }
+
     /// The defaults of the settings and of the ingress crate are written in two places.
     #[test]
     fn default_settings_match_ingress_defaults() {
         let config = NodeConfig::from_settings(&Settings::defaults());
-        let memory = MemoryLimits::new(&config, u64::MAX);
+        let memory = MemoryBudget::new(&config, u64::MAX);
         assert_eq!(ingress(&config, &memory, u64::MAX), IngressOptions::default());
         assert_eq!(admin(&config, &memory, u64::MAX), AdminOptions::default());
     }

@@ -1,7 +1,7 @@
 //! The child processes of a node. Each runs the node's own binary with a hidden subcommand.
 
 use std::{
-    os::unix::process::CommandExt as _,
+    os::unix::process::{CommandExt as _, parent_id},
     path::Path,
     process::{Command, ExitCode},
 };
@@ -23,6 +23,10 @@ pub fn run() -> Option<ExitCode> {
     };
     // Otherwise `ps` and `top` would show the name `exe`.
     let _ = std::fs::write("/proc/self/comm", subcommand);
+    // On Linux, the workers notice the end of the node themselves.
+    if !cfg!(target_os = "linux") && super::exit_with_parent(parent_id()).is_err() {
+        return Some(ExitCode::FAILURE);
+    }
     Some(main())
 }
 

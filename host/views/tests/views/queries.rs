@@ -3,7 +3,7 @@
 use std::{process::Command, sync::Arc};
 
 use stead_api::{ViewError, ViewParameter, ViewQuery};
-use stead_views::Views;
+use stead_views::{ViewOptions, Views};
 
 use crate::{
     SUMS, pay,
@@ -97,7 +97,7 @@ async fn hostile_sort_gets_limited_temporary_files() {
         command.args(["-c", script, QUERY_WORKER]);
         command
     });
-    let views = Views::new(directory.path().to_owned(), Feeds::new(), command);
+    let views = Views::new(directory.path().to_owned(), Feeds::new(), ViewOptions::new(command));
     let node = Node::run(views, 1, SUMS);
     // This query runs long enough to be checked, and has no files of its own.
     let count = format!("{ENDLESS} select max(i) as a from (select i from n limit 500000)");

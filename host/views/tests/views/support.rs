@@ -19,7 +19,7 @@ use stead_model::{
     Address, EntryId, FeedPosition, LogIndex, PartitionId, SequenceNumber, Term, TimestampMs,
     TypeVersion, ViewName,
 };
-use stead_views::{DeployedView, DeployedViews, FeedSource, PlantedBug, Views};
+use stead_views::{DeployedView, DeployedViews, FeedSource, PlantedBug, ViewOptions, Views};
 use tokio::{sync::watch, task::JoinHandle};
 
 /// How long a test waits for a view.
@@ -149,8 +149,8 @@ impl Node {
         sql: &str,
         bug: Option<PlantedBug>,
     ) -> Self {
-        let query_command = Arc::new(|| Command::new(QUERY_WORKER));
-        let views = Views::new(directory.to_owned(), Arc::clone(feeds) as _, query_command);
+        let options = ViewOptions::new(Arc::new(|| Command::new(QUERY_WORKER)));
+        let views = Views::new(directory.to_owned(), Arc::clone(feeds) as _, options);
         Self::run(views.with_planted_bug(bug), version, sql)
     }
 

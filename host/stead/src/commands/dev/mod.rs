@@ -17,7 +17,6 @@ use crate::{
         DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, SourceWatcher, build, deploy,
         example_calls, read_component, read_manifest,
     },
-    runtime,
 };
 
 /// Run a temporary node that rebuilds and redeploys a project on every change.
@@ -38,6 +37,9 @@ pub struct Args {
     /// Keep the node's data in this directory
     #[arg(long, value_name = "DIR")]
     keep: Option<PathBuf>,
+    /// Port for commands and queries; the admin API gets the next one [default: 8080, or a free port]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..65_535), conflicts_with_all = ["ingress_listen", "admin_listen"])]
+    port: Option<u16>,
     /// Address for commands and queries [default: 127.0.0.1:8080, or a free port]
     #[arg(long, value_name = "ADDRESS")]
     ingress_listen: Option<String>,
@@ -57,9 +59,10 @@ pub fn run(args: &Args) -> Result<(), CliError> {
         Some(_) => None,
         None => Some(create_temporary_directory()?),
     };
-    let config = settings::node_config(args, temporary.as_ref().map(tempfile::TempDir::path))?;
+    let config =
+        settings::node_config(args, temporary.as_ref().map(tempfile::TempDir::path), &screen)?;
     node::logging::init(&config.log);
-    let result = runtime::multi_thread()?.block_on(develop(args, &project, config, &screen));
+    let result = node::runtime(&config)?.block_on(develop(args, &project, config, &screen));
     // The node has closed its stores by now.
     if let Some(directory) = temporary
         && let Err(error) = directory.close()

@@ -9,6 +9,8 @@ use super::Args;
 use crate::{
     config::{self, ConfigSources, LogFilter, NodeConfig, Override},
     error::CliError,
+    node::describe_busy_port,
+    output::Screen,
 };
 
 /// Shows warnings, and everything that entity code logs.
@@ -16,7 +18,11 @@ const LOG_FILTER: &str = "warn,stead::guest=trace,stead::audit=off";
 
 /// Reads the configuration like `stead node`, but with a data directory, free ports and a log
 /// filter for development. `temporary` is the data directory unless `--keep` sets it.
-pub fn node_config(args: &Args, temporary: Option<&Path>) -> Result<NodeConfig, CliError> {
+pub fn node_config(
+    args: &Args,
+    temporary: Option<&Path>,
+    screen: &Screen,
+) -> Result<NodeConfig, CliError> {
     let data = temporary.or(args.keep.as_deref()).unwrap_or(Path::new("")).display().to_string();
     let flags = [
         ("ingress.listen", "--ingress-listen", args.ingress_listen.clone()),
@@ -34,19 +40,31 @@ pub fn node_config(args: &Args, temporary: Option<&Path>) -> Result<NodeConfig, 
         config.log.filter = LogFilter(LOG_FILTER.into());
     }
     config.ingress.failure_details |= loaded.settings.is_default("ingress", "failure_details");
+    if let Some(port) = args.port {
+        config.ingress.listen.set_port(port);
+        config.admin.listen.set_port(port + 1);
+        return Ok(config);
+    }
     if args.ingress_listen.is_none() {
-        config.ingress.listen = available_address(config.ingress.listen);
+        config.ingress.listen = available_address(config.ingress.listen, screen);
     }
     if args.admin_listen.is_none() {
-        config.admin.listen = available_address(config.admin.listen);
+        config.admin.listen = available_address(config.admin.listen, screen);
     }
     Ok(config)
 }
 
 /// The address itself, or one with a free port if it is in use.
-fn available_address(address: SocketAddr) -> SocketAddr {
+fn available_address(address: SocketAddr, screen: &Screen) -> SocketAddr {
     match TcpListener::bind(address) {
         Ok(_) => address,
-        Err(_) => SocketAddr::new(address.ip(), 0),
+        Err(error) => {
+            if error.kind() == std::io::ErrorKind::AddrInUse {
+                let busy = describe_busy_port(address);
+                screen
+                    .warning(format_args!("{busy}; using a free port instead; --port chooses one"));
+            }
+            SocketAddr::new(address.ip(), 0)
+        }
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     client::Request,
     error::CliError,
     local::{LocalNode, Supervisor, default_directory},
-    node::Shutdown,
+    node::{Shutdown, describe_busy_port},
     output::{Screen, Table, count_bar, format_timestamp, short_id, spinner},
 };
 
@@ -42,6 +42,9 @@ pub struct Args {
     /// Number of partitions; fixed when the cluster is created [default: 12]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=4096))]
     partitions: Option<u16>,
+    /// First port of node 1, which takes three; each further node begins 10 higher [default: 8080, or free ports]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    port: Option<u16>,
     /// Any setting for all nodes, as section.key=value; can be repeated
     #[arg(long, value_name = "SETTING")]
     set: Vec<String>,
@@ -55,7 +58,12 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let screen = Screen::new(args.json);
     let shutdown = Shutdown::on_signals()?;
     let directory = args.data.clone().unwrap_or_else(default_directory);
-    let supervisor = Supervisor::open(&directory, args.nodes, args.partitions, args.set.clone())?;
+    let supervisor =
+        Supervisor::open(&directory, args.nodes, args.partitions, args.port, args.set.clone())?;
+    for address in supervisor.busy_addresses() {
+        let busy = describe_busy_port(*address);
+        screen.warning(format_args!("{busy}; using a free port instead; --port chooses others"));
+    }
     let mut up = Up { supervisor, screen, leaderless_since: None };
     let result = tokio::select! {
         result = up.start_and_watch() => result,
