@@ -128,6 +128,25 @@ impl<'a> Assignment<'a> {
         i64::try_from(after).unwrap_or(i64::MAX) - i64::try_from(before).unwrap_or(i64::MAX)
     }
 
+    /// Whether a replica on `node` gives its machine more than a minority of a partition's replicas. The
+    /// replica on `except` doesn't count.
+    pub(crate) fn overloads_machine(
+        &self,
+        partition: PartitionId,
+        node: NodeId,
+        except: Option<NodeId>,
+    ) -> bool {
+        let others = self.replicas(partition).filter(|&other| Some(other) != except);
+        self.cluster.overloads_machine(node, others, self.replica_count)
+    }
+
+    /// Whether a replica can move for balance or zones. It must not make the loss of a machine worse.
+    pub(crate) fn may_move(&self, partition: PartitionId, from: NodeId, to: NodeId) -> bool {
+        !self.has_replica(partition, to)
+            && (!self.overloads_machine(partition, to, Some(from))
+                || self.overloads_machine(partition, from, None))
+    }
+
     /// Whether a node leads a partition that isn't moving. While a partition moves, a former
     /// leader may have transferred its leadership only because its replica is to be removed.
     /// The new leader must not win against it for that reason.
@@ -147,6 +166,7 @@ impl<'a> Assignment<'a> {
                     (
                         !is_learner,
                         !self.cluster.is_available(node),
+                        self.overloads_machine(partition, node, None),
                         self.zone_neighbours(partition, node, None),
                         self.load(node),
                         !self.is_settled_leader(partition, node),
@@ -159,8 +179,8 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Adds missing replicas: on nodes that hold less than their share, then in zones without
-    /// a replica of the partition, then by rendezvous hashing.
+    /// Adds missing replicas: on machines that keep a minority, then on nodes that hold less than
+    /// their share, then in zones without a replica of the partition, then by rendezvous hashing.
     pub(crate) fn add_missing(&mut self) {
         let missing: usize = self
             .partitions()
@@ -176,6 +196,7 @@ impl<'a> Assignment<'a> {
                     .filter(|&node| !self.has_replica(partition, node))
                     .min_by_key(|&node| {
                         (
+                            self.overloads_machine(partition, node, None),
                             self.load(node).saturating_sub(share - 1),
                             self.zone_neighbours(partition, node, None),
                             Reverse(weight(partition, node)),
@@ -188,18 +209,17 @@ impl<'a> Assignment<'a> {
     }
 
     /// Moves replicas from the fullest to the emptiest available nodes until the loads differ
-    /// by at most one.
+    /// by at most one, or until the machines allow no further move.
     ///
-    /// The loop ends, because each move reduces the sum of the squares of the loads. A move is
-    /// always possible, because the fuller node has a partition that the emptier one lacks.
+    /// The loop ends, because each move reduces the sum of the squares of the loads.
     pub(crate) fn balance(&mut self) {
-        while let Some((partition, from, to)) = self.cheapest_balancing_move() {
+        while let Some((partition, from, to)) = self.balancing_move() {
             self.relocate(partition, from, to);
         }
     }
 
-    /// Returns nothing if the loads are balanced.
-    fn cheapest_balancing_move(&self) -> Option<(PartitionId, NodeId, NodeId)> {
+    /// Returns nothing if the loads are as balanced as they can be.
+    fn balancing_move(&self) -> Option<(PartitionId, NodeId, NodeId)> {
         let loads = || self.available.iter().map(|&node| self.load(node));
         let (least, most) = (loads().min()?, loads().max()?);
         if most - least <= 1 {
@@ -207,23 +227,40 @@ impl<'a> Assignment<'a> {
         }
         let nodes_with = |load: usize| {
             let nodes = self.available.iter().copied().filter(move |&node| self.load(node) == load);
-            nodes.take(CANDIDATES_MAX)
+            nodes.take(CANDIDATES_MAX).collect::<Vec<_>>()
         };
-        let emptiest: Vec<_> = nodes_with(least).collect();
-        let sources = nodes_with(most)
-            .flat_map(|from| self.partitions_on(from).map(move |partition| (partition, from)));
+        self.cheapest_move(&nodes_with(most), &nodes_with(least)).or_else(|| {
+            // Only nodes that share a machine lead here. Otherwise the fuller of two nodes has a
+            // partition that the other can take.
+            let mut nodes = self.available.clone();
+            nodes.sort_by_key(|&node| self.load(node));
+            nodes.iter().rev().find_map(|&from| {
+                let mut emptier =
+                    nodes.iter().take_while(|&&to| self.load(to) + 1 < self.load(from));
+                emptier.find_map(|&to| self.cheapest_move(&[from], &[to]))
+            })
+        })
+    }
+
+    fn cheapest_move(
+        &self,
+        sources: &[NodeId],
+        targets: &[NodeId],
+    ) -> Option<(PartitionId, NodeId, NodeId)> {
+        let sources = sources
+            .iter()
+            .flat_map(|&from| self.partitions_on(from).map(move |partition| (partition, from)));
         let moves = sources.flat_map(|(partition, from)| {
-            let targets = emptiest.iter().filter(move |&&to| !self.has_replica(partition, to));
+            let targets = targets.iter().filter(move |&&to| self.may_move(partition, from, to));
             targets.map(move |&to| (partition, from, to))
         });
-        let cheapest = moves.min_by_key(|&(partition, from, to)| {
+        moves.min_by_key(|&(partition, from, to)| {
             (
                 self.copies_added(partition, from, to),
                 self.zone_pairs_added(partition, from, to),
                 self.is_settled_leader(partition, from),
                 Reverse(weight(partition, to)),
             )
-        });
-        Some(cheapest.expect("the fuller of two nodes has a partition that the other lacks"))
+        })
     }
 }

@@ -67,6 +67,24 @@ impl<'a> Cluster<'a> {
         self.view.nodes.get(&node).and_then(|view| view.zone.as_deref())
     }
 
+    pub(crate) fn machine(&self, node: NodeId) -> Option<&'a str> {
+        self.view.nodes.get(&node).and_then(|view| view.machine.as_deref())
+    }
+
+    /// Whether `node` and the `others` on its machine are more than a minority of a group with `size`
+    /// voters. The loss of that machine would stop the group.
+    pub(crate) fn overloads_machine(
+        &self,
+        node: NodeId,
+        others: impl Iterator<Item = NodeId>,
+        size: usize,
+    ) -> bool {
+        let Some(machine) = self.machine(node) else { return false };
+        let neighbours =
+            others.filter(|&other| other != node && self.machine(other) == Some(machine)).count();
+        neighbours >= size.saturating_sub(quorum(size)).max(1)
+    }
+
     pub(crate) fn availability(&self, node: NodeId) -> Availability {
         match self.state(node) {
             NodeState::Alive => Availability::Available,

@@ -17,14 +17,15 @@
 //! 1. Each partition has the configured number of replicas, or one on every node if there are
 //!    fewer nodes. Two nodes hold two voters each: the partition stops when either node fails,
 //!    but both disks hold every acknowledged write.
-//! 2. Missing replicas are placed by rendezvous hashing with a limit on each node's load. Zones
+//! 2. No machine has a majority of a partition's replicas, unless there are too few machines.
+//! 3. Missing replicas are placed by rendezvous hashing with a limit on each node's load. Zones
 //!    without a replica of the partition are preferred.
-//! 3. The number of replicas per node differs by at most one. Replicas whose copy hasn't begun
-//!    are moved first.
-//! 4. Replicas are spread over failure zones as far as rule 3 allows. If zones differ in size,
+//! 4. The number of replicas per node differs by at most one, as far as rule 2 allows. Replicas
+//!    whose copy hasn't begun are moved first.
+//! 5. Replicas are spread over failure zones as far as rules 2 and 4 allow. If zones differ in size,
 //!    some partitions have two replicas in one zone.
 //!
-//! The target changes only if the nodes' availability or zones, or the number of replicas,
+//! The target changes only if the nodes' availability, zones or machines, or the number of replicas,
 //! change. So the steps always arrive at the target.
 //!
 //! # Safety
@@ -40,6 +41,7 @@
 mod assignment;
 mod cluster;
 mod leader_balance;
+mod machines;
 mod metadata_group;
 mod partition_plan;
 mod partition_planner;

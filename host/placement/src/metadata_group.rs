@@ -45,15 +45,19 @@ pub fn next_metadata_step(
             return Some(transfer_to(to));
         }
     }
-    let voters = target_voters(&cluster, leader, group, has_caught_up);
-    if !voters.is_empty() && !voters.iter().eq(group.voters.keys()) {
-        if !voters.contains(&leader) {
-            let mut candidates = voters.into_iter().filter(|node| group.voters.contains_key(node));
-            return candidates.find(has_caught_up).map(transfer_to);
+    let mut voters = target_voters(&cluster, leader, group, has_caught_up);
+    if !voters.is_empty() && !voters.contains(&leader) {
+        let can_follow = |node: &&NodeId| {
+            group.voters.contains_key(node) && cluster.is_alive(**node) && has_caught_up(node)
+        };
+        if let Some(&to) = voters.iter().find(can_follow) {
+            return Some(transfer_to(to));
         }
-        if cluster.is_quorum_alive(voters.iter().copied()) {
-            return Some(Step::ChangeVoters { partition, voters });
-        }
+        // Only a voter can become the leader, so the leader stays for one more change.
+        voters.insert(leader);
+    }
+    if !voters.iter().eq(group.voters.keys()) && cluster.is_quorum_alive(voters.iter().copied()) {
+        return Some(Step::ChangeVoters { partition, voters });
     }
     let is_member =
         |node: &NodeId| group.voters.contains_key(node) || group.learners.contains_key(node);
@@ -75,23 +79,46 @@ fn target_voters(
     let mut voters: BTreeSet<NodeId> =
         group.voters.keys().copied().filter(|&node| cluster.keeps_replicas(node)).collect();
     let learners = group.learners.keys().copied();
-    let ready: Vec<NodeId> =
+    let mut ready: Vec<NodeId> =
         learners.filter(|node| cluster.is_available(*node) && has_caught_up(node)).collect();
-    let possible = (voters.len() + ready.len()).min(cluster.settings().replicas.get());
+    // A draining voter stays while a node that can replace it is still catching up.
+    let is_pending = |node: &NodeId| {
+        cluster.accepts_new(*node) && !voters.contains(node) && !ready.contains(node)
+    };
+    let pending = cluster.nodes().filter(is_pending).count();
+    let is_draining = |node: &NodeId| cluster.availability(*node) == Availability::Draining;
+    let mut draining: Vec<NodeId> = group.voters.keys().copied().filter(is_draining).collect();
+    draining.sort_by_key(|&node| node != leader);
+    draining.truncate(pending);
+    let possible =
+        (voters.len() + ready.len() + draining.len()).min(cluster.settings().replicas.get());
     // Four voters tolerate no more failures than three do. Two voters are allowed, because two
     // disks then hold every acknowledged write.
     let count = if possible > 2 && possible.is_multiple_of(2) { possible - 1 } else { possible };
+    let overloads = |node: NodeId, voters: &BTreeSet<NodeId>| {
+        cluster.overloads_machine(node, voters.iter().copied(), count)
+    };
     while voters.len() > count {
         // Unreachable voters are removed first, and the leader last.
-        let least_useful = voters
-            .iter()
-            .copied()
-            .min_by_key(|&node| (node == leader, cluster.is_available(node), node));
+        let least_useful = voters.iter().copied().min_by_key(|&node| {
+            (node == leader, cluster.is_available(node), !overloads(node, &voters), node)
+        });
         let Some(node) = least_useful else { break };
         voters.remove(&node);
     }
-    let added = count.saturating_sub(voters.len());
-    voters.extend(ready.into_iter().take(added));
+    while voters.len() < count && !ready.is_empty() {
+        let best = ready.iter().position(|&node| !overloads(node, &voters));
+        voters.insert(ready.remove(best.unwrap_or(0)));
+    }
+    // One voter at a time leaves a machine that has too many.
+    let crowded = voters.iter().copied().find(|&node| node != leader && overloads(node, &voters));
+    let better = ready.iter().copied().find(|&node| !overloads(node, &voters));
+    if let (Some(crowded), Some(better)) = (crowded, better) {
+        voters.remove(&crowded);
+        voters.insert(better);
+    }
+    let missing = count.saturating_sub(voters.len());
+    voters.extend(draining.into_iter().take(missing));
     voters
 }
 
@@ -205,6 +232,44 @@ mod tests {
         assert_eq!(next(&group, &draining), transfer(2));
         group.leader = Some(NodeId(2));
         assert_eq!(next(&group, &draining), change(&[2, 3, 4]));
+    }
+
+    #[test]
+    fn draining_voter_stays_until_its_replacement_has_caught_up() {
+        let alive = NodeState::Alive;
+        let draining = nodes(&[alive, alive, NodeState::Draining, alive]);
+        assert_eq!(next(&group(&[1, 2, 3], &[]), &draining), add(4));
+        let mut behind = group(&[1, 2, 3], &[]);
+        behind.learners.insert(NodeId(4), Progress::Unknown);
+        assert_eq!(next(&behind, &draining), None);
+        assert_eq!(next(&group(&[1, 2, 3], &[4]), &draining), change(&[1, 2, 4]));
+        let no_replacement = nodes(&[alive, alive, NodeState::Draining]);
+        assert_eq!(next(&group(&[1, 2, 3], &[]), &no_replacement), change(&[1, 2]));
+    }
+
+    #[test]
+    fn all_voters_can_be_drained_at_once() {
+        let all = nodes(&[[NodeState::Draining; 3], [NodeState::Alive; 3]].concat());
+        assert_eq!(next(&group(&[1, 2, 3], &[4, 5, 6]), &all), change(&[1, 4, 5, 6]));
+        let mut four = group(&[1, 4, 5, 6], &[2, 3]);
+        assert_eq!(next(&four, &all), transfer(4));
+        four.leader = Some(NodeId(4));
+        assert_eq!(next(&four, &all), change(&[4, 5, 6]));
+    }
+
+    #[test]
+    fn voters_are_on_different_machines_if_possible() {
+        let on = |machines: [&str; 4]| {
+            let mut view = nodes(&[NodeState::Alive; 4]);
+            for (node, machine) in view.nodes.values_mut().zip(machines) {
+                node.machine = Some(machine.into());
+            }
+            view
+        };
+        let (three, two) = (group(&[1, 2, 3], &[4]), group(&[1, 2], &[3, 4]));
+        assert_eq!(next(&three, &on(["a", "a", "b", "c"])), change(&[1, 3, 4]));
+        assert_eq!(next(&three, &on(["a", "a", "b", "b"])), None);
+        assert_eq!(next(&two, &on(["a", "b", "b", "c"])), change(&[1, 2, 4]));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use stead_model::{NodeId, PartitionId};
 use crate::{
     assignment::Assignment,
     cluster::{Availability, Cluster},
+    machines,
     rendezvous::weight,
     settings::Replicas,
     zones,
@@ -27,21 +28,33 @@ pub struct Target {
 struct Inputs {
     replicas: Replicas,
     /// Lost nodes are left out, so that the target stays the same when they are forgotten.
-    nodes: BTreeMap<NodeId, (Availability, Option<String>)>,
+    nodes: BTreeMap<NodeId, NodeInputs>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct NodeInputs {
+    availability: Availability,
+    zone: Option<String>,
+    machine: Option<String>,
 }
 
 impl Inputs {
     fn new(cluster: &Cluster<'_>) -> Self {
+        let inputs = |node| NodeInputs {
+            availability: cluster.availability(node),
+            zone: cluster.zone(node).map(str::to_owned),
+            machine: cluster.machine(node).map(str::to_owned),
+        };
         let nodes = cluster
             .nodes()
             .filter(|&node| cluster.availability(node) != Availability::Lost)
-            .map(|node| (node, (cluster.availability(node), cluster.zone(node).map(str::to_owned))))
+            .map(|node| (node, inputs(node)))
             .collect();
         Self { replicas: cluster.settings().replicas, nodes }
     }
 
     fn availability(&self, node: NodeId) -> Availability {
-        self.nodes.get(&node).map_or(Availability::Lost, |(availability, _)| *availability)
+        self.nodes.get(&node).map_or(Availability::Lost, |node| node.availability)
     }
 }
 
@@ -80,6 +93,7 @@ impl Target {
         let mut assignment = Assignment::new(cluster, current);
         assignment.remove_surplus();
         assignment.add_missing();
+        machines::spread(&mut assignment);
         assignment.balance();
         zones::spread(&mut assignment);
         let replicas = assignment.into_replicas().into_iter().map(|(partition, nodes)| {

@@ -23,6 +23,8 @@ pub struct NodeView {
     pub state: NodeState,
     /// The failure zone, if the operator named one. A node without a zone shares none.
     pub zone: Option<String>,
+    /// The machine that runs the node, if known. A node without a machine shares none.
+    pub machine: Option<String>,
     /// Whether the node should lead: its disk has room, and it is not stopping. If not, the node
     /// keeps its replicas, gets no new ones, and leads only partitions that no other node can
     /// lead.
@@ -36,7 +38,8 @@ impl NodeView {
     /// A node that can lead all partitions.
     #[must_use]
     pub const fn new(state: NodeState, zone: Option<String>) -> Self {
-        Self { state, zone, can_lead: true, partitions_without_memory: BTreeSet::new() }
+        let partitions_without_memory = BTreeSet::new();
+        Self { state, zone, machine: None, can_lead: true, partitions_without_memory }
     }
 }
 

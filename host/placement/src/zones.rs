@@ -64,7 +64,7 @@ fn find_better(
         .collect();
     for from in crowded {
         let others = assignment.available.iter().copied();
-        for to in others.filter(|&to| !assignment.has_replica(partition, to)) {
+        for to in others.filter(|&to| assignment.may_move(partition, from, to)) {
             *budget = budget.checked_sub(1)?;
             let gain = -assignment.zone_pairs_added(partition, from, to);
             if gain <= 0 {
@@ -74,7 +74,7 @@ fn find_better(
                 return Some(Move { from, to, exchange: None });
             }
             for other in assignment.partitions_on(to) {
-                if assignment.has_replica(other, from) {
+                if !assignment.may_move(other, to, from) {
                     continue;
                 }
                 *budget = budget.checked_sub(1)?;
