@@ -20,6 +20,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Partitions lack a replica. Remove no node; restart the missing node, or add one."
+      - alert: SteadMajorityOnOneMachine
+        expr: max by (job) (stead_cluster_single_machine_partitions) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The loss of one machine would stop {{ $value }} partitions. Move a node to another machine."
+      - alert: SteadHandoverTooSlow
+        expr: stead_handover_estimate_seconds > stead_handover_timeout_seconds
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has more data than it can hand over when it stops. Raise cluster.handover-timeout and the grace period."
       - alert: SteadDiskAlmostFull
         expr: stead_disk_free_bytes / stead_disk_bytes < 0.2
         for: 5m

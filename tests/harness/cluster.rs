@@ -276,6 +276,14 @@ impl Cluster {
         assert!(node.stop().success(), "{}", node.log_tail());
     }
 
+    /// Takes a running node out of the cluster's list, so that the test can wait for its exit.
+    ///
+    /// # Panics
+    /// If the node doesn't run.
+    pub fn take(&mut self, index: usize) -> Node {
+        self.nodes[index].take().expect("the node runs")
+    }
+
     /// Deletes the data of a stopped node. After a restart it is a new node.
     ///
     /// # Panics

@@ -36,6 +36,19 @@ pub struct ClusterStatus {
     pub quorum_losses: Vec<QuorumLoss>,
     /// Replicas that are being added.
     pub moves: Vec<ReplicaMove>,
+    /// The machines that have a majority of some partition's voters.
+    #[serde(default)]
+    pub machine_majorities: Vec<MachineMajority>,
+}
+
+/// A machine whose loss would stop partitions, because several of their voters run on it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct MachineMajority {
+    /// The machine.
+    pub machine: String,
+    /// The partitions.
+    pub partitions: Vec<u16>,
 }
 
 /// A partition that has no quorum, because too many of its voters are unreachable.
@@ -118,6 +131,18 @@ pub struct ClusterNode {
     /// Partitions whose replica on this node has stopped after a failure.
     #[serde(default)]
     pub stopped_replicas: Vec<u16>,
+    /// The machine that runs the node, if the node responds and knows it.
+    #[serde(default)]
+    pub machine: Option<String>,
+    /// Whether the node was asked to stop, and waits until the cluster doesn't need it.
+    #[serde(default)]
+    pub leaving: bool,
+    /// How long the node may take to hand its replicas over. Absent unless it always does so before it stops.
+    #[serde(default)]
+    pub handover_estimate_ms: Option<u64>,
+    /// How long the node has for that.
+    #[serde(default)]
+    pub handover_timeout_ms: Option<u64>,
 }
 
 /// A partition of a cluster.

@@ -38,8 +38,8 @@ pub use cluster_changes::{
     RecoveredPartition, ReplicaLog, SkippedPartition,
 };
 pub use cluster_status::{
-    ClusterNode, ClusterPartition, ClusterStatus, NodeLiveness, QuorumLoss, ReplicaMove,
-    TargetPlacement,
+    ClusterNode, ClusterPartition, ClusterStatus, MachineMajority, NodeLiveness, QuorumLoss,
+    ReplicaMove, TargetPlacement,
 };
 pub use consumer_groups::{AckId, AckIdError, Acknowledgement, LeasedEvent};
 pub use deployments::{ComponentInfo, DeployError, DeployedType, VersionInfo};

@@ -7,13 +7,16 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use stead_api::Service as _;
 use stead_bootstrap::{Seed, SeedResolver, Settings as BootstrapSettings};
 use stead_consensus::ClusterMode;
 use stead_egress::EgressOptions;
 use stead_gossip::{Config as GossipConfig, Gossip, GossipOptions, Identity, Zone};
 use stead_journal::JournalError;
 use stead_model::{FormatLevel, NodeId, SequenceNumber};
-use stead_node::{Node, NodeOptions, NodeThreads, OpenError, SandboxGuests, TypeCatalog};
+use stead_node::{
+    Node, NodeOptions, NodeThreads, OpenError, SandboxGuests, TypeCatalog, run_blocking,
+};
 use stead_placement::Settings;
 use stead_transport::{ChannelLimits, MutualTls, PerChannel, Transport, TransportConfig};
 use stead_views::{ViewOptions, Views};
@@ -24,6 +27,11 @@ use tokio::{
 
 use crate::{
     core::{Core, CoreOptions},
+    handover::{
+        departure::{HandoverTimeout, hand_over},
+        options::{HandoverMode, HandoverOptions},
+        own_drain::OwnDrain,
+    },
     membership::{
         admission::Admission,
         bootstrap::ClusterDiscovery,
@@ -35,7 +43,7 @@ use crate::{
         node_blocklist::NodeBlocklist,
         state::MembershipState,
     },
-    operations::network_faults::NetworkFaults,
+    operations::{network_faults::NetworkFaults, node_details::OwnDetails},
     options::ClusterOptions,
     rpc::{
         limits::channel_limits,
@@ -46,6 +54,10 @@ use crate::{
 
 /// How often the seeds are resolved again: names get new addresses.
 const SEEDS_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a starting node checks whether it is ready.
+const READINESS_INTERVAL: Duration = Duration::from_millis(250);
+/// How often the size of the journal is read, for the estimate of a handover.
+const JOURNAL_SIZE_INTERVAL: Duration = Duration::from_secs(10);
 /// The directory of views, in that of the node.
 const VIEWS_DIRECTORY: &str = "views";
 /// How long the transport and the views may take to stop.
@@ -69,6 +81,9 @@ pub(crate) struct Member {
     pub state: Arc<MembershipState>,
     pub faults: NetworkFaults,
     pub initial_replication: InitialReplication,
+    own_drain: OwnDrain,
+    /// Whether the data directory belonged to a cluster when the node started.
+    was_member: bool,
     gossip: Gossip,
     transport: NodeTransport,
     liveness: LivenessTable,
@@ -139,6 +154,7 @@ impl Cluster {
                 removed,
                 liveness,
                 placement: Settings::default(),
+                details: OwnDetails::new(None, HandoverOptions::default()),
                 level_max: FormatLevel::LATEST,
                 egress,
                 problems: Arc::new(move || problems.problems()),
@@ -194,6 +210,7 @@ impl Cluster {
                 removed: removed.clone(),
                 liveness: liveness.clone(),
                 placement: cluster.placement.clone(),
+                details: OwnDetails::new(cluster.machine.clone(), cluster.handover),
                 level_max: cluster.level_max,
                 egress,
                 problems: Arc::new(move || {
@@ -218,7 +235,16 @@ impl Cluster {
         if file.is_none() {
             initial_replication.mark_pending().map_err(system("writing to the data directory"))?;
         }
-        let member = Member { state, faults, initial_replication, gossip, transport, liveness };
+        let member = Member {
+            state,
+            faults,
+            initial_replication,
+            own_drain: OwnDrain::of(&directory),
+            was_member: file.is_some(),
+            gossip,
+            transport,
+            liveness,
+        };
         let opened = Self::new(node, core, Some(member), &directory, views);
         let joining = Joining {
             cluster: opened.clone(),
@@ -260,6 +286,51 @@ impl Cluster {
     fn spawn(&self, runtime: &Handle, task: BoxFuture<'static, ()>) {
         let task = runtime.spawn(task);
         self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).push(task);
+    }
+
+    /// Serves on until the cluster can do without this node, as far as its [`HandoverMode`] asks for that.
+    ///
+    /// # Errors
+    /// If that takes too long. The node must stop nevertheless.
+    pub async fn hand_over(&self) -> Result<(), HandoverTimeout> {
+        let (Some(member), core) = (&self.0.member, &self.0.core) else { return Ok(()) };
+        let has_joined = member.was_member || member.state.cluster().is_some();
+        if core.details.handover.mode == HandoverMode::Leaderships
+            || !has_joined
+            || member.state.has_failed()
+        {
+            return Ok(());
+        }
+        if !core.decisions.current().draining.contains(&core.rpc().own_id())
+            && let Err(error) = member.own_drain.mark()
+        {
+            tracing::warn!(%error, "if this node restarts, `stead node drain --undo` may be needed");
+        }
+        hand_over(core).await
+    }
+
+    /// Tells leaving nodes when this node has become ready for callers.
+    async fn report_readiness(self) {
+        let details = &self.0.core.details;
+        // Without a handover, only a readiness check may finish the initial replication: its initial delay
+        // is what keeps a rollout safe.
+        let hands_over = details.handover.mode != HandoverMode::Leaderships;
+        while !self.node_status().ready || hands_over && self.awaits_replicas().await {
+            tokio::time::sleep(READINESS_INTERVAL).await;
+        }
+        details.set_ready();
+    }
+
+    /// Keeps the estimate of this node's handover up to date.
+    async fn report_journal_size(self) {
+        let details = &self.0.core.details;
+        while details.handover.mode == HandoverMode::Replicas {
+            let consensus = self.0.node.consensus().clone();
+            if let Ok(status) = run_blocking(move || consensus.journal_status()).await {
+                details.set_journal_bytes(status.bytes);
+            }
+            tokio::time::sleep(JOURNAL_SIZE_INTERVAL).await;
+        }
     }
 
     /// Transfers all leaderships to other nodes, and accepts no new ones. Returns whether all
@@ -323,6 +394,7 @@ struct CoreParts<'a> {
     removed: NodeBlocklist,
     liveness: LivenessTable,
     placement: Settings,
+    details: OwnDetails,
     level_max: FormatLevel,
     egress: EgressOptions,
     problems: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
@@ -342,6 +414,7 @@ fn core(node: &Node, parts: CoreParts<'_>) -> Core<SandboxGuests> {
         problems: parts.problems,
         counters: Arc::new(move || counting_node.counters()),
         placement: parts.placement,
+        details: parts.details,
         egress: parts.egress,
         level_max: parts.level_max,
         planted_bug: None,
@@ -398,7 +471,6 @@ impl Joining {
     async fn join(self, member: &Member) -> Result<(), JoinError> {
         let Self { cluster, options, directory, file, epoch, limits, incoming, .. } = self;
         let (node, core, runtime) = (&cluster.0.node, &cluster.0.core, Handle::current());
-        let was_member = file.is_some();
         let file = match file {
             Some(file) => file,
             None => find_cluster(node, member, &options, &directory).await?,
@@ -438,7 +510,7 @@ impl Joining {
             rpc: core.rpc().clone(),
             level: Arc::clone(&core.level),
         };
-        if was_member {
+        if member.was_member {
             admission.check_seeds(&transport, &options.seeds).await?;
         }
         member.transport.open_raft();
@@ -460,13 +532,21 @@ impl Joining {
         }
         let controller = Arc::clone(&core.controller);
         cluster.spawn(&runtime, Box::pin(async move { controller.run().await }));
-        let watched = Arc::downgrade(&cluster.0);
+        cluster.spawn(&runtime, Box::pin(cluster.clone().report_readiness()));
+        cluster.spawn(&runtime, Box::pin(cluster.clone().report_journal_size()));
+        let (own_drain, returned) = (member.own_drain.clone(), cluster.clone());
+        cluster.spawn(&runtime, Box::pin(async move { own_drain.cancel(&returned.0.core).await }));
+        if !member.was_member {
+            let types = Arc::clone(&core.type_sync);
+            cluster.spawn(&runtime, Box::pin(async move { types.fetch_earlier_versions().await }));
+        }
+        let (watched, level) = (Arc::downgrade(&cluster.0), core.follow_level());
         cluster.spawn(
             &runtime,
             Box::pin(async move {
                 let error = tokio::select! {
                     error = admission.watch() => error,
-                    error = admission.level.run() => error.into(),
+                    error = level => error.into(),
                 };
                 if let Some(inner) = watched.upgrade()
                     && let Some(member) = &inner.member

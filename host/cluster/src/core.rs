@@ -28,7 +28,7 @@ use crate::{
     membership::{liveness::LivenessTable, node_blocklist::NodeBlocklist},
     metadata::{
         fold::MetadataFold,
-        format_level::ClusterLevel,
+        format_level::{ClusterLevel, UnsupportedLevel},
         leader::MetadataLeader,
         log::MetadataLog,
         node_decisions::{NodeDecisionLog, NodeDecisions},
@@ -37,7 +37,8 @@ use crate::{
         view_changes::{ViewChange, ViewChanges},
     },
     operations::{
-        cluster_status::StatusReporter, group_reports::ReportCollector, node_health::HealthReporter,
+        cluster_status::StatusReporter, group_reports::ReportCollector, node_details::OwnDetails,
+        node_health::HealthReporter,
     },
     placement::{
         controller::PlacementController, drain::Drain, executor::StepExecutor,
@@ -86,6 +87,8 @@ pub struct CoreOptions<G: ActorGuests> {
     pub counters: Arc<dyn Fn() -> NodeCounters + Send + Sync>,
     /// The settings of placement.
     pub placement: Settings,
+    /// This node's machine and handover.
+    pub details: OwnDetails,
     /// What entities can reach outside the cluster.
     pub egress: EgressOptions,
     /// The highest format level that this node supports.
@@ -118,6 +121,8 @@ pub struct Core<G: ActorGuests> {
     pub recovery: Arc<QuorumRecovery>,
     /// Reports the cluster's status.
     pub status: StatusReporter,
+    /// What this node reports about its machine and its handover.
+    pub details: Arc<OwnDetails>,
     pub(crate) level: Arc<ClusterLevel>,
     pub(crate) consumer_groups: ConsumerGroupClient,
     count: PartitionCount,
@@ -142,6 +147,7 @@ impl<G: ActorGuests> Core<G> {
             problems,
             counters,
             placement: settings,
+            details,
             egress,
             level_max,
             planted_bug,
@@ -150,9 +156,12 @@ impl<G: ActorGuests> Core<G> {
         let leaders: Arc<dyn LeaderDirectory> = Arc::new(consensus.clone());
         let replicas = settings.replicas.get();
         let rpc = RpcClient::new(own_id, transport);
-        let reports = ReportCollector::new(rpc.clone(), liveness.clone());
+        let details = Arc::new(details);
         let metadata = MetadataLeader::new(Arc::clone(&leaders), count, rpc.clone());
         let log = MetadataLog::new(consensus.clone(), count, clock.clone());
+        let current_level = MetadataFold::new(log.clone(), consensus.clone(), count, |_: &_| {});
+        let reports =
+            ReportCollector::new(rpc.clone(), liveness.clone(), current_level.subscribe());
         let blocked = removed.clone();
         let block = move |decisions: &NodeDecisions| blocked.extend(decisions.removed.clone());
         let decisions =
@@ -209,7 +218,7 @@ impl<G: ActorGuests> Core<G> {
         });
         let level = Arc::new(ClusterLevel {
             supported: level_max,
-            current: MetadataFold::new(log.clone(), consensus.clone(), count, |_: &_| {}),
+            current: current_level,
             log: log.clone(),
             consensus: consensus.clone(),
             count,
@@ -246,6 +255,7 @@ impl<G: ActorGuests> Core<G> {
             pause: Arc::default(),
             replicas: Arc::new(ReplicaReader::new(consensus.clone(), count)),
             health: HealthReporter::new(consensus, partitions, problems),
+            details: Arc::clone(&details),
             counters,
             executor: Arc::clone(&executor),
             controller: Arc::clone(&controller),
@@ -262,6 +272,7 @@ impl<G: ActorGuests> Core<G> {
             })
         };
         Self {
+            details,
             level,
             consumer_groups: ConsumerGroupClient::new(Arc::clone(&leaders), count, rpc.clone()),
             router: Router::new(leaders, count, rpc.clone(), planted_bug),
@@ -315,6 +326,12 @@ impl<G: ActorGuests> Core<G> {
             sender.run(deliveries, partitions.clone()).boxed()
         }));
         tasks
+    }
+
+    /// Follows and raises the cluster's format level, until it is one that this node doesn't support.
+    pub fn follow_level(&self) -> impl Future<Output = UnsupportedLevel> + use<G> {
+        let level = Arc::clone(&self.level);
+        async move { level.run().await }
     }
 
     /// Sends a command to the leader of its entity's partition.

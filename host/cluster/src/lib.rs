@@ -9,6 +9,7 @@
 //! - `metadata`: the replicated log of deployed types, views, and decisions about nodes.
 //! - `membership`: bootstrap, admission, liveness.
 //! - `placement`: the placement controller, its steps, draining nodes.
+//! - `handover`: a stopping node stays until its groups are safe without it.
 //! - `recovery`: partitions without a quorum.
 //! - `backup`: consistent cuts, reads for backups, and restores.
 //! - `consumer_groups`: events that programs outside the cluster receive and acknowledge.
@@ -21,6 +22,7 @@ mod consumer_groups;
 mod core;
 mod effect_delivery;
 mod entity_server;
+mod handover;
 mod membership;
 mod metadata;
 mod operations;
@@ -38,10 +40,16 @@ mod view_feeds;
 pub use backup::restore::{Restore, RestoreError, data_directory};
 pub use cluster::{Cluster, ClusterThreads};
 pub use core::{Core, CoreOptions};
+pub use handover::{
+    departure::{HandoverTimeout, hand_over},
+    options::{HandoverMode, HandoverOptions},
+};
 pub use membership::{
     liveness::{KnownNode, LivenessTable},
     node_blocklist::NodeBlocklist,
 };
+pub use metadata::format_level::UnsupportedLevel;
+pub use operations::node_details::OwnDetails;
 pub use options::{AdvertisedAddresses, ClusterOptions};
 pub use planted_bug::PlantedBug;
 pub use rpc::client::{RpcError, RpcTransport};

@@ -11,6 +11,8 @@ use stead_consensus::SnapshotTransferLimits;
 use stead_model::FormatLevel;
 use stead_placement::Settings;
 
+use crate::handover::options::HandoverOptions;
+
 /// How a node joins a cluster, or creates one.
 pub struct ClusterOptions {
     /// The socket for gossip.
@@ -31,6 +33,10 @@ pub struct ClusterOptions {
     pub bootstrap_grace: Duration,
     /// The failure zone; empty for none.
     pub zone: String,
+    /// The machine that runs the node, if known.
+    pub machine: Option<String>,
+    /// What the node hands over before it stops.
+    pub handover: HandoverOptions,
     /// The settings of placement.
     pub placement: Settings,
     /// Whether operators may cut the node off from others, to test the cluster.

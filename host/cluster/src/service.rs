@@ -26,6 +26,7 @@ use stead_node::{TypeChange, run_blocking};
 use crate::{
     backup,
     cluster::{Cluster, Member},
+    handover::options::HandoverMode,
     metadata::view_changes::ViewChange,
     rpc::messages::{Request, expect_response},
 };
@@ -354,6 +355,8 @@ impl Service for Cluster {
             None => Vec::new(),
         };
         problems.extend(self.0.core.type_sync.problem());
+        problems
+            .extend(self.0.core.details.is_withdrawn().then(|| "the node is about to stop".into()));
         status.ready &= problems.is_empty();
         status.problems.extend(problems);
         status
@@ -392,7 +395,15 @@ impl Service for Cluster {
     fn awaits_replicas(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let Some(member) = &self.0.member else { return false };
-            !member.initial_replication.finish_if_complete(self.cluster_status()).await
+            if !member.initial_replication.is_pending() {
+                return false;
+            }
+            let (core, status) = (&self.0.core, self.cluster_status().await);
+            let (deployed, copies) = (core.deployed_views.current().views, self.views());
+            let copy = |name| copies.iter().find(|copy| copy.name == *name);
+            let views: Vec<_> = deployed.keys().map(copy).collect();
+            let hands_over = core.details.handover.mode == HandoverMode::Replicas;
+            !member.initial_replication.finish_if_complete(&status, &views, hands_over)
         })
     }
 

@@ -188,6 +188,32 @@ async fn recovery_changes_only_partitions_without_quorum() {
     assert_eq!(cluster.status(0).await.nodes.len(), 3, "the lost nodes are forgotten");
 }
 
+/// A node that crashed and was replaced may still have the newest replica, so a recovery waits for it.
+#[tokio::test(flavor = "multi_thread")]
+async fn recovery_fails_until_each_awaited_node_is_named() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let settings = [("STEAD_NODE_PARTITIONS", "2"), ("STEAD_CLUSTER_GRACE", "1s")];
+    let mut cluster = Cluster::start(directory.path(), 4, &settings).await;
+    let ids = [cluster.id(1).await, cluster.id(2).await, cluster.id(3).await];
+    cluster.kill(3);
+    cluster.wait_until(0, "the node is replaced", |status| status.nodes.len() == 3).await;
+    cluster.wait_stable().await;
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster
+        .wait_until(0, "all quorums are lost", |status| lost_partitions(status).len() == 3)
+        .await;
+    let [first, second, replaced] = ids.each_ref().map(|id| &id[..8]);
+    let two = format!("{first},{second}");
+    for flags in [&[][..], &["--i-accept-data-loss"]] {
+        let arguments = [&["cluster", "recover", "--lost", &two], flags].concat();
+        let failed = stead(cluster.node(0), &arguments).await;
+        assert!(failed.exit == 1 && failed.stderr.contains(replaced), "{failed:?}");
+    }
+    let report = recover(cluster.node(0), &format!("{two},{replaced}")).await;
+    assert_eq!(report["recovered"].as_array().map(Vec::len), Some(3), "{report}");
+}
+
 /// Recovers the quorum without these nodes and returns the report.
 async fn recover(node: &Node, lost: &str) -> Value {
     let arguments = ["cluster", "recover", "--lost", lost, "--i-accept-data-loss", "--json"];

@@ -30,6 +30,7 @@ async fn dashboard_has_data_and_each_alert_fires() {
     let Some(disks) = disks else { return };
     let targets = [0, 1, 2].map(|_| free_port().to_string());
     (0..3).for_each(|index| cluster.set(index, "STEAD_MONITORING_LISTEN", &targets[index]));
+    cluster.set(0, "STEAD_CLUSTER_MACHINE", "shared");
     cluster.start_together(&[0, 1, 2]).await;
     cluster.wait_stable().await;
     let node = cluster.node(0);
@@ -59,6 +60,16 @@ async fn dashboard_has_data_and_each_alert_fires() {
     };
     prometheus.expect(node, &["GuestFaults", "ServerErrors", "SlowRequests"], endless_loop).await;
     prometheus.expect(node, &["DeadLetters", "SubscriptionLags"], async || ()).await;
+    cluster.stop(1);
+    cluster.set(1, "STEAD_CLUSTER_MACHINE", "shared");
+    cluster.set(1, "STEAD_CLUSTER_HANDOVER", "replicas");
+    cluster.set(1, "STEAD_CLUSTER_HANDOVER_TIMEOUT", "1s");
+    cluster.set(1, "STEAD_CLUSTER_TRANSFER_RATE", "64KiB");
+    cluster.restart(1).await;
+    let node = cluster.node(0);
+    prometheus.expect(node, &["MajorityOnOneMachine", "HandoverTooSlow"], async || ()).await;
+    let record =
+        async |size| node.call("source/1", "record", &json!({"serial": "a".repeat(size)})).await;
     let _filler = disks[2].fill();
     prometheus
         .expect(node, &["DiskAlmostFull", "NodeHasProblems"], async || record(200_000).await)

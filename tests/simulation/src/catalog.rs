@@ -46,6 +46,16 @@ impl SimulatedCatalog {
         self.metadata.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The components of all versions of all types.
+    pub fn components_of_versions(&self) -> Vec<ComponentHash> {
+        let metadata = self.metadata();
+        metadata
+            .values()
+            .flat_map(|metadata| &metadata.versions)
+            .map(|version| version.component)
+            .collect()
+    }
+
     /// The deployed version of each type.
     pub fn versions(&self) -> BTreeMap<EntityType, Option<TypeVersion>> {
         let metadata = self.metadata();

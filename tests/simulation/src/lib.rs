@@ -16,6 +16,7 @@ compile_error!("unset RUSTFLAGS: the simulation needs the flags in .cargo/config
 mod catalog;
 mod clients;
 mod clock;
+mod departures;
 mod engine_crash;
 mod failure_detector;
 mod faults;
@@ -36,6 +37,7 @@ mod test_entity;
 mod trace;
 mod world;
 
+pub use departures::{Departures, run_departures};
 pub use engine_crash::check_engine_crash;
 pub use faults::Fault;
 pub use planted_bug::PlantedBug;

@@ -34,6 +34,24 @@ pub struct Machine {
 }
 
 impl Machine {
+    /// A machine with an empty disk, whose node doesn't run.
+    pub fn new(clock: MachineClock, random: Random) -> Self {
+        Self {
+            disk: SimDisk::new(),
+            components: ComponentDisk::default(),
+            clock,
+            running: None,
+            node: None,
+            paused_until: 0,
+            disk_delay_ms_max: 0,
+            slow_until: 0,
+            has_hanging_disk: false,
+            has_panicked: false,
+            failed_disk: None,
+            random,
+        }
+    }
+
     /// Whether a fault remains until the machine is repaired.
     pub fn is_impaired(&self) -> bool {
         self.failed_disk.is_some() || self.has_hanging_disk || self.has_panicked

@@ -8,7 +8,9 @@ use std::{
     time::Duration,
 };
 
-use stead_cluster::{Core, CoreOptions, EgressOptions, LivenessTable, NodeBlocklist};
+use stead_cluster::{
+    Core, CoreOptions, EgressOptions, HandoverOptions, LivenessTable, NodeBlocklist, OwnDetails,
+};
 use stead_consensus::{
     ClusterMode, Consensus, ConsensusEvents, DeferredProposal, SimulationOptions,
 };
@@ -135,6 +137,7 @@ pub struct NodeOptions {
     pub random: Random,
     pub planted_bug: Option<PlantedBug>,
     pub placement: Settings,
+    pub handover: HandoverOptions,
     pub profile: NodeProfile,
 }
 
@@ -249,6 +252,7 @@ impl RunningNode {
             problems: Arc::new(Vec::new),
             counters: Arc::new(Default::default),
             placement: options.placement,
+            details: OwnDetails::new(None, options.handover),
             egress: EgressOptions::default(),
             planted_bug: planted_bug.and_then(PlantedBug::of_cluster),
         });

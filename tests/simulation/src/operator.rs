@@ -40,13 +40,24 @@ pub struct Operator {
     results: Arc<Mutex<Results>>,
     /// No new changes are made, but drains are cancelled.
     pub is_stopping: bool,
+    /// Nothing is done at all.
+    pub is_absent: bool,
 }
 
 impl Operator {
     /// Creates an operator. The first change deploys the type.
     pub fn new(random: Random, trace: Trace, faults: Faults) -> Self {
         let results = Arc::default();
-        Self { random, trace, faults, next_at: 0, component: 0, results, is_stopping: false }
+        Self {
+            random,
+            trace,
+            faults,
+            next_at: 0,
+            component: 0,
+            results,
+            is_stopping: false,
+            is_absent: false,
+        }
     }
 
     /// The number of changes that were made.
@@ -56,7 +67,7 @@ impl Operator {
 
     /// Makes the next change when it is due.
     pub fn tick(&mut self, now: u64, machines: &[Machine]) {
-        if now < self.next_at {
+        if now < self.next_at || self.is_absent {
             return;
         }
         let is_deployed = {

@@ -30,6 +30,20 @@ impl World {
     /// serves, and all replicas and metadata become equal.
     pub fn recover(&mut self, random: &mut Random) {
         self.heal();
+        self.check_recovery();
+        if self.has_violation() {
+            return;
+        }
+        // With four machines, each of the others has all partitions after one was replaced.
+        if self.machines.len() == 4 && random.one_in(2) {
+            self.survive_alone_after_replacement(random);
+        } else if random.one_in(3) {
+            self.lose_quorum(random);
+        }
+    }
+
+    /// Checks that the running nodes serve, become equal, and have all that was acknowledged.
+    pub fn check_recovery(&mut self) {
         (self.clients.is_stopping, self.operator.is_stopping) = (true, true);
         self.run_until(
             "every operation completes",
@@ -44,12 +58,6 @@ impl World {
         }
         self.check_stores();
         self.operator.check(&self.machines, &mut self.properties);
-        // With four machines, each of the others has all partitions after one was replaced.
-        if self.machines.len() == 4 && random.one_in(2) {
-            self.survive_alone_after_replacement(random);
-        } else if random.one_in(3) {
-            self.lose_quorum(random);
-        }
     }
 
     /// Ends all faults. A disk may stay failed or hanging, and an engine panicked, if no partition
@@ -333,7 +341,7 @@ impl World {
     }
 
     /// The state of all groups, for a report.
-    fn describe_groups(&self) -> String {
+    pub fn describe_groups(&self) -> String {
         let mut text = String::new();
         for running in self.machines.iter().filter_map(|machine| machine.running.as_ref()) {
             let (node, consensus) = (&running.node, &running.node.consensus);

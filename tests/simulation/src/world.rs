@@ -9,13 +9,13 @@ use std::{
     },
 };
 
-use stead_journal::disk::sim::{SimDisk, UnsyncedWrites};
+use stead_cluster::HandoverOptions;
+use stead_journal::disk::sim::UnsyncedWrites;
 use stead_model::{NodeId, PartitionCount, PartitionId, Random};
 use stead_placement::{Replicas, Settings};
 use tokio::sync::oneshot;
 
 use crate::{
-    catalog::ComponentDisk,
     clients::Clients,
     clock::MachineClock,
     failure_detector::FailureDetector,
@@ -56,6 +56,8 @@ pub struct World {
     pub detector: FailureDetector,
     pub clients: Clients,
     pub operator: Operator,
+    /// What nodes hand over before they stop.
+    pub handover: HandoverOptions,
     placement: Settings,
     profile: NodeProfile,
 }
@@ -67,20 +69,8 @@ impl World {
         let network = Network::new(random.fork(), trace.clone(), faults.clone());
         let machine_count = 3 + random.below(3);
         let partitions = 1 + u16::try_from(random.below(3)).unwrap_or(0);
-        let machines = (0..machine_count).map(|_| Machine {
-            disk: SimDisk::new(),
-            components: ComponentDisk::default(),
-            clock: MachineClock::new(Arc::clone(&run_ms)),
-            running: None,
-            node: None,
-            paused_until: 0,
-            disk_delay_ms_max: 0,
-            slow_until: 0,
-            has_hanging_disk: false,
-            has_panicked: false,
-            failed_disk: None,
-            random: random.fork(),
-        });
+        let machines = (0..machine_count)
+            .map(|_| Machine::new(MachineClock::new(Arc::clone(&run_ms)), random.fork()));
         let machines = machines.collect();
         let (clients, entities) = (2 + random.below(4), 2 + random.below(8));
         let clients = usize::try_from(clients).unwrap_or(2);
@@ -97,6 +87,7 @@ impl World {
             detector: FailureDetector::new(random.fork(), faults.clone()),
             clients: Clients::new(random.fork(), clients, entities, faults.clone()),
             operator: Operator::new(random.fork(), trace.clone(), faults.clone()),
+            handover: HandoverOptions::default(),
             placement: Settings {
                 replicas: Replicas::Three,
                 grace_ms: 2_500,
@@ -107,6 +98,12 @@ impl World {
             trace,
             faults,
         }
+    }
+
+    /// Adds a machine with an empty disk, without starting it.
+    pub fn add_machine(&mut self, random: Random) -> MachineId {
+        self.machines.push(Machine::new(MachineClock::new(Arc::clone(&self.run_ms)), random));
+        self.machines.len() - 1
     }
 
     /// The machines with a running node.
@@ -133,6 +130,7 @@ impl World {
             random: state.random.fork(),
             planted_bug: self.planted_bug,
             placement: self.placement.clone(),
+            handover: self.handover,
             profile: self.profile,
         };
         match RunningNode::start(options, self.now) {

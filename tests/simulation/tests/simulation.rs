@@ -2,8 +2,11 @@
 
 use std::ops::Range;
 
+use stead_cluster::HandoverMode;
 use stead_model::Random;
-use stead_simulation::{PlantedBug, RunOptions, check_engine_crash, find_bug, run, soak};
+use stead_simulation::{
+    PlantedBug, RunOptions, check_engine_crash, find_bug, run, run_departures, soak,
+};
 
 /// The seeds that are run to find a bug.
 const BUG_SEEDS: Range<u64> = 1..301;
@@ -34,6 +37,41 @@ fn simulated_cluster_violates_no_property() {
     }
     let problems = totals.problems();
     assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+/// `STEAD_DEPARTURE_SEEDS` sets the number of seeds.
+#[test]
+fn simulated_cluster_survives_nodes_that_leave_at_once() {
+    let seeds = match variable("STEAD_SEED") {
+        Some(seed) => seed..=seed,
+        None => 1..=variable("STEAD_DEPARTURE_SEEDS").unwrap_or(8),
+    };
+    let (mut exits, mut simultaneous_max, mut all_left) = (0, 0, 0);
+    for seed in seeds.clone() {
+        let has_volumes = seed.is_multiple_of(4);
+        let mode = if has_volumes { HandoverMode::AsNeeded } else { HandoverMode::Replicas };
+        let run = run_departures(seed, mode, has_volumes);
+        if let Some((property, violation)) = run.violation {
+            panic!("{}\nseed {seed}: {property}: {violation}", run.log.join("\n"));
+        }
+        exits += run.exits;
+        simultaneous_max = simultaneous_max.max(run.simultaneous_max);
+        all_left += run.all_left;
+    }
+    println!("{exits} nodes left, up to {simultaneous_max} at once; {all_left} times all of them");
+    assert!(seeds.count() == 1 || simultaneous_max >= 3 && all_left > 0, "the seeds are too tame");
+}
+
+/// Proves that the departures need the handover.
+#[test]
+fn simulated_cluster_stops_if_nodes_leave_without_handover() {
+    for has_volumes in [false, true] {
+        let stops = |seed| {
+            let run = run_departures(seed, HandoverMode::Leaderships, has_volumes);
+            run.violation.is_some_and(|(property, _)| property == "no exit stops a partition")
+        };
+        assert!((1..=8).any(stops), "with volumes: {has_volumes}");
+    }
 }
 
 /// The router sent the request to each next leader, until the partition had stopped on all nodes.

@@ -1,22 +1,37 @@
-//! Whether a new node has received its replicas. A rollout waits for that before it deletes the next disk.
+//! Whether a new node has received its replicas and built its views. A rollout waits for that before it stops
+//! the next node.
 
 use std::{
     io,
     path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
+    time::Duration,
 };
 
-use stead_api::ClusterStatus;
+use stead_api::{ClusterNode, ClusterStatus, NodeLiveness, ViewState, ViewStatus};
+use tokio::time::Instant;
+
+/// How long Kubernetes may take to end a pod that doesn't hand its replicas over. Until then its replicas
+/// look healthy, although they are about to be lost.
+const ABRUPT_EXIT_TIME: Duration = Duration::from_secs(65);
+/// How long a view with a problem may apply no event, before the node is ready without it.
+const VIEW_STALL_TIME: Duration = Duration::from_secs(30);
 
 /// The first replication to a node. A file marks it as pending, so that a restart doesn't end the wait.
 ///
 /// Later losses of replicas don't count. Otherwise all nodes would stop being ready when one node fails.
 pub struct InitialReplication {
     marker: PathBuf,
+    started: Instant,
+    /// How many events the unfinished views have applied, and since when.
+    view_progress: Mutex<(u64, Instant)>,
 }
 
 impl InitialReplication {
     pub fn of(directory: &Path) -> Self {
-        Self { marker: directory.join("awaits-replicas") }
+        let started = Instant::now();
+        let view_progress = Mutex::new((0, started));
+        Self { marker: directory.join("awaits-replicas"), started, view_progress }
     }
 
     pub fn mark_pending(&self) -> io::Result<()> {
@@ -31,9 +46,37 @@ impl InitialReplication {
         self.marker.exists()
     }
 
-    /// Returns whether the replication is finished, now or earlier.
-    pub async fn finish_if_complete(&self, status: impl Future<Output = ClusterStatus>) -> bool {
-        !self.is_pending() || is_complete(&status.await) && self.finish().is_ok()
+    /// Finishes the replication if nothing is missing, and returns whether it has. `views` has an item for each
+    /// deployed view: its copy, if that is open. `hands_over`: this node hands its replicas over when it stops.
+    pub fn finish_if_complete(
+        &self,
+        status: &ClusterStatus,
+        views: &[Option<&ViewStatus>],
+        hands_over: bool,
+    ) -> bool {
+        let exits_abruptly = |node: &ClusterNode| {
+            node.liveness != NodeLiveness::Unreachable && node.handover_timeout_ms.is_none()
+        };
+        let may_lose_replicas = hands_over
+            && status.nodes.iter().any(exits_abruptly)
+            && self.started.elapsed() < ABRUPT_EXIT_TIME;
+        !self.awaits_views(views)
+            && !may_lose_replicas
+            && is_complete(status)
+            && self.finish().is_ok()
+    }
+
+    fn awaits_views(&self, views: &[Option<&ViewStatus>]) -> bool {
+        let is_unfinished =
+            |view: &&Option<&ViewStatus>| view.is_none_or(|view| view.state == ViewState::Building);
+        let unfinished = || views.iter().filter(is_unfinished);
+        let events = unfinished().flatten().map(|view| view.events).sum();
+        let mut progress = self.view_progress.lock().unwrap_or_else(PoisonError::into_inner);
+        if progress.0 != events || unfinished().next().is_none() {
+            *progress = (events, Instant::now());
+        }
+        let is_stalled = progress.1.elapsed() >= VIEW_STALL_TIME;
+        unfinished().any(|view| !is_stalled || view.is_some_and(|view| view.problem.is_none()))
     }
 }
 
@@ -49,6 +92,8 @@ fn is_complete(status: &ClusterStatus) -> bool {
     });
     status.under_replicated + status.leaderless + status.reconfiguring == 0
         && status.moves.is_empty()
+        // One handover after the other, so that each has the whole bandwidth.
+        && !status.nodes.iter().any(|node| node.leaving && !node.is_self && node.replicas_to_drain > 0)
         && status.partitions.iter().any(|partition| partition.placement.is_some())
         && targets.all(|partition| {
             partition.voters.contains(&own.node) || partition.learners.contains(&own.node)

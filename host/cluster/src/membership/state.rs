@@ -59,6 +59,11 @@ impl MembershipState {
         let _ = self.error.set(error.to_string());
     }
 
+    /// Whether the node can't be in a cluster.
+    pub fn has_failed(&self) -> bool {
+        self.error.get().is_some()
+    }
+
     /// The node's cluster.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.cluster.get().copied()

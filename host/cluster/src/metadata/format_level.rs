@@ -104,9 +104,9 @@ impl ClusterLevel {
         Ok(())
     }
 
-    /// `None` while a member doesn't respond: it may return with an old program.
+    /// `None` while a member doesn't respond, or the members aren't known: it may return with an old program.
     async fn common_level(&self) -> Option<FormatLevel> {
-        let members = self.reports.groups().await.members().into_iter();
+        let members = self.reports.groups().await.settled_members(self.count)?.into_iter();
         let nodes: BTreeSet<_> = members.chain(self.liveness.alive()).collect();
         let reports = self
             .rpc

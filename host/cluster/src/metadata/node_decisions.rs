@@ -1,8 +1,8 @@
-//! Decisions of operators about nodes: which are draining, and which were removed for good.
+//! Decisions about nodes: which are draining, which have departed, and which were removed for good.
 //!
 //! They have to outlive every node, so they are events in the metadata log.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use stead_journal::StoredEvent;
 use stead_model::{Event, NodeId};
@@ -12,7 +12,7 @@ use super::{
     log::{MetadataChange, MetadataError, Stream, unreadable},
 };
 
-/// The most nodes that can drain at once, and that one recovery can remove.
+/// The most nodes that can drain at once, that one recovery can remove, and whose departure is remembered.
 pub const DECISIONS_MAX: usize = 1_000;
 
 /// The format of an event's body: this byte, then the node's id, big endian.
@@ -27,11 +27,17 @@ pub enum Decision {
     CancelDrain,
     /// Remove the node for good. It is refused if it returns with its data.
     Remove,
+    /// The drained node is gone, and no group needs its disk. Since `FormatLevel::HANDOVER`.
+    Depart,
 }
 
 impl Decision {
-    const NAMES: [(Self, &str); 3] =
-        [(Self::Drain, "drain"), (Self::CancelDrain, "cancel-drain"), (Self::Remove, "remove")];
+    const NAMES: [(Self, &str); 4] = [
+        (Self::Drain, "drain"),
+        (Self::CancelDrain, "cancel-drain"),
+        (Self::Remove, "remove"),
+        (Self::Depart, "depart"),
+    ];
 
     fn event(self, node: NodeId) -> Event {
         let name = Self::NAMES.iter().find(|(decision, _)| *decision == self);
@@ -61,13 +67,24 @@ pub struct NodeDecisions {
     pub draining: BTreeSet<NodeId>,
     /// The nodes that were removed for good.
     pub removed: BTreeSet<NodeId>,
+    /// The nodes that left without replicas, the latest last. If one returns, it gets no replica until
+    /// [`Decision::CancelDrain`] has taken it off this list.
+    pub departed: VecDeque<NodeId>,
 }
 
 impl NodeDecisions {
     /// A removed node stays removed.
     fn decide(&mut self, node: NodeId, decision: Decision) {
+        self.departed.retain(|departed| *departed != node);
         match decision {
-            Decision::Drain if self.removed.contains(&node) => {}
+            Decision::Drain | Decision::Depart if self.removed.contains(&node) => {}
+            Decision::Depart => {
+                self.draining.remove(&node);
+                if self.departed.len() >= DECISIONS_MAX {
+                    self.departed.pop_front();
+                }
+                self.departed.push_back(node);
+            }
             Decision::Drain => _ = self.draining.insert(node),
             Decision::CancelDrain => _ = self.draining.remove(&node),
             Decision::Remove => {
@@ -134,6 +151,20 @@ mod tests {
             stead_golden::line(&format!("{decision:?} {}", event.name), &event.body)
         });
         stead_golden::check("golden/node-decisions.txt", &lines);
+    }
+
+    #[test]
+    fn latest_departures_are_remembered_until_the_node_returns() {
+        let mut decisions = NodeDecisions::default();
+        for node in (0..=DECISIONS_MAX as u128).map(NodeId) {
+            decisions.decide(node, Decision::Drain);
+            decisions.decide(node, Decision::Depart);
+        }
+        assert!(decisions.draining.is_empty());
+        assert_eq!(decisions.departed.len(), DECISIONS_MAX);
+        assert_eq!(decisions.departed.front(), Some(&NodeId(1)));
+        decisions.decide(NodeId(1), Decision::CancelDrain);
+        assert_eq!(decisions.departed.front(), Some(&NodeId(2)));
     }
 
     #[test]

@@ -220,6 +220,18 @@ impl TypeSync {
         Ok(components)
     }
 
+    /// Fetches the components of earlier versions, so that a rollback works when all older nodes are gone.
+    pub async fn fetch_earlier_versions(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.state.subscribe().wait_for(|state| state.is_synced).await;
+        let components = self.components(LogIndex(0)).await.unwrap_or_default();
+        for (component, _) in components.into_iter().filter(|(_, is_deployed)| !is_deployed) {
+            if let Err(error) = self.ensure_component(component, None).await {
+                tracing::warn!(%component, %error, "the component of an earlier version is missing");
+            }
+        }
+    }
+
     async fn read(
         &self,
         after: SequenceNumber,

@@ -7,15 +7,18 @@ use std::{
 };
 
 use stead_api::{
-    ClusterNode, ClusterPartition, ClusterStatus, NodeLiveness, ReplicaMove, TargetPlacement,
+    ClusterNode, ClusterPartition, ClusterStatus, MachineMajority, NodeLiveness, ReplicaMove,
+    TargetPlacement,
 };
 use stead_model::{ClusterId, NodeId, PartitionCount, PartitionId};
 
 use super::{
     group_reports::{GroupReport, ReportCollector},
+    node_details::Phase,
     node_health::NodeHealth,
 };
 use crate::{
+    handover::options::HandoverMode,
     membership::liveness::{KnownNode, LivenessTable},
     metadata::{leader::MetadataLeader, node_decisions::NodeDecisionLog},
     recovery::quorum_loss::QuorumLossDetector,
@@ -87,17 +90,26 @@ impl StatusReporter {
             }
             status.partitions.push(partition_status(*partition, report, placement));
         }
+        status.machine_majorities = machine_majorities(&latest, &health);
+        let has_all_quorums =
+            status.quorum_losses.is_empty() && latest.len() > usize::from(self.count.get());
         for node in nodes {
             let counts = self.counts(node, &latest);
             let known = known.get(&node);
             let liveness = known.map_or(NodeLiveness::Unreachable, |known| known.liveness);
             let is_unreachable = liveness == NodeLiveness::Unreachable;
-            if is_unreachable && counts.voter_count + counts.learner_count == 0 {
+            // A quorum recovery waits for such a node, so operators must be able to name it.
+            let is_awaited = !has_all_quorums
+                && !decisions.departed.contains(&node)
+                && !decisions.removed.contains(&node);
+            if is_unreachable && counts.voter_count + counts.learner_count == 0 && !is_awaited {
                 // The node left the cluster, and had no replicas.
                 continue;
             }
             let health = health.get(&node).cloned().unwrap_or_default();
             let stopped = health.stopped_replicas.into_iter().map(PartitionId::get);
+            let details = health.details.unwrap_or_default();
+            let hands_over = details.handover == HandoverMode::Replicas;
             status.nodes.push(ClusterNode {
                 node: node.to_string(),
                 liveness,
@@ -114,6 +126,10 @@ impl StatusReporter {
                 replicas_to_drain: counts.replicas_to_drain,
                 problems: health.problems,
                 stopped_replicas: stopped.collect(),
+                machine: details.machine,
+                leaving: details.phase != Phase::Staying,
+                handover_estimate_ms: hands_over.then_some(details.handover_estimate_ms),
+                handover_timeout_ms: hands_over.then_some(details.handover_timeout_ms),
             });
         }
         status
@@ -148,6 +164,28 @@ struct ReplicaCounts {
     voter_count: u64,
     learner_count: u64,
     replicas_to_drain: u64,
+}
+
+/// The machines with several voters of a partition, without which it has no quorum.
+fn machine_majorities(
+    groups: &BTreeMap<PartitionId, GroupReport>,
+    health: &BTreeMap<NodeId, NodeHealth>,
+) -> Vec<MachineMajority> {
+    let machine_of = |node| health.get(node)?.details.as_ref()?.machine.as_deref();
+    let mut partitions = BTreeMap::<&str, Vec<u16>>::new();
+    for (partition, report) in groups.iter().filter(|(_, report)| !report.group.is_joint) {
+        let voters = &report.group.voters;
+        let machines: Vec<&str> = voters.iter().filter_map(machine_of).collect();
+        for machine in BTreeSet::from_iter(&machines) {
+            let count = machines.iter().filter(|other| *other == machine).count();
+            if count > 1 && count * 2 > voters.len() {
+                partitions.entry(machine).or_default().push(partition.get());
+            }
+        }
+    }
+    let majority =
+        |(machine, partitions): (&str, _)| MachineMajority { machine: machine.into(), partitions };
+    partitions.into_iter().map(majority).collect()
 }
 
 /// The replicas that are being added to a partition.

@@ -7,14 +7,15 @@ use std::{
 
 use stead_api::NodeCounters;
 use stead_consensus::GroupStatus;
-use stead_model::{NodeId, PartitionId};
+use stead_model::{FormatLevel, NodeId, PartitionCount, PartitionId};
+use tokio::sync::watch;
 
 use super::node_health::NodeHealth;
 use crate::{
     membership::liveness::LivenessTable,
     rpc::{
         client::RpcClient,
-        messages::{Request, expect_response},
+        messages::{Request, Response, expect_response},
     },
 };
 
@@ -26,6 +27,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_millis(800);
 pub struct ReportCollector {
     rpc: RpcClient,
     liveness: LivenessTable,
+    level: watch::Receiver<FormatLevel>,
 }
 
 /// The groups of each node that responded.
@@ -86,7 +88,37 @@ impl GroupReports {
         latest
     }
 
-    /// All nodes that are a member of some group.
+    /// The reports of the leaders whose membership is committed and not joint. A leader is left out if another
+    /// replica has a newer log: it was deposed, or its report is older than that replica's.
+    #[must_use]
+    pub fn settled(&self) -> BTreeMap<PartitionId, GroupReport> {
+        let mut latest = self.latest();
+        latest.retain(|partition, report| {
+            let group = &report.group;
+            let is_newer = |other: &GroupStatus| {
+                other.last_entry.term > group.last_entry.term
+                    || other.last_entry.term == group.last_entry.term
+                        && other.membership_index > group.membership_index
+            };
+            report.leader().is_some()
+                && !group.is_joint
+                && group.membership_index <= group.committed
+                && !self.0.values().filter_map(|groups| groups.get(partition)).any(is_newer)
+        });
+        latest
+    }
+
+    /// The present members of all groups. `None` unless all groups are [settled](Self::settled).
+    #[must_use]
+    pub fn settled_members(&self, count: PartitionCount) -> Option<BTreeSet<NodeId>> {
+        let settled = self.settled();
+        let is_complete =
+            count.all_and_metadata().all(|partition| settled.contains_key(&partition));
+        is_complete.then(|| settled.values().flat_map(GroupReport::members).collect())
+    }
+
+    /// All nodes that some replica lists as a member. A replica that was removed from its group keeps its last
+    /// membership, so these include nodes that left long ago.
     #[must_use]
     pub fn members(&self) -> BTreeSet<NodeId> {
         let groups = self.0.values().flat_map(BTreeMap::values);
@@ -97,8 +129,12 @@ impl GroupReports {
 impl ReportCollector {
     /// Creates a collector.
     #[must_use]
-    pub fn new(rpc: RpcClient, liveness: LivenessTable) -> Self {
-        Self { rpc, liveness }
+    pub fn new(
+        rpc: RpcClient,
+        liveness: LivenessTable,
+        level: watch::Receiver<FormatLevel>,
+    ) -> Self {
+        Self { rpc, liveness, level }
     }
 
     /// Collects the groups of all alive nodes.
@@ -112,10 +148,24 @@ impl ReportCollector {
         GroupReports(by_partition.collect())
     }
 
+    /// The cluster's format level, as far as this node knows.
+    #[must_use]
+    pub fn level(&self) -> FormatLevel {
+        *self.level.borrow()
+    }
+
     /// Collects the health of all alive nodes.
     pub async fn health(&self) -> BTreeMap<NodeId, NodeHealth> {
-        let (nodes, extract) = (self.liveness.alive(), expect_response!(NodeHealth));
-        self.rpc.call_all(nodes, &Request::NodeHealth, REPORT_TIMEOUT, extract).await
+        let has_details = self.level() >= FormatLevel::HANDOVER;
+        let request = if has_details { Request::NodeDetails } else { Request::NodeHealth };
+        let extract = |response| match response {
+            Response::NodeHealth(health) => Some(health),
+            Response::NodeDetails(health, details) => {
+                Some(NodeHealth { details: Some(details), ..health })
+            }
+            _ => None,
+        };
+        self.rpc.call_all(self.liveness.alive(), &request, REPORT_TIMEOUT, extract).await
     }
 
     /// Collects the counters of all alive nodes. `None` if a node doesn't respond.

@@ -3,4 +3,5 @@
 pub mod cluster_status;
 pub mod group_reports;
 pub mod network_faults;
+pub mod node_details;
 pub mod node_health;

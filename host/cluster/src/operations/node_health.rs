@@ -8,6 +8,8 @@ use stead_consensus::Consensus;
 use stead_model::PartitionId;
 use stead_node::{ActorGuests, Partitions};
 
+use super::node_details::{NodeDetails, Phase};
+
 /// The most problems in a report. A node with many partitions can have many.
 const PROBLEMS_MAX: usize = 16;
 
@@ -24,6 +26,21 @@ pub struct NodeHealth {
     pub partitions_without_memory: BTreeSet<PartitionId>,
     /// All problems, for operators.
     pub problems: Vec<String>,
+    /// `None` below `FormatLevel::HANDOVER`. Between nodes, the details travel beside the health.
+    #[serde(skip)]
+    pub details: Option<NodeDetails>,
+}
+
+impl NodeHealth {
+    /// How far the node is on its way out.
+    #[must_use]
+    pub fn phase(&self) -> Phase {
+        match &self.details {
+            _ if self.is_stopping => Phase::Exiting,
+            Some(details) => details.phase,
+            None => Phase::Staying,
+        }
+    }
 }
 
 /// Reports the health of this node. Called several times a second, so it opens no files.
@@ -62,6 +79,7 @@ impl HealthReporter {
             stopped_replicas: self.consensus.unavailable_replicas(),
             partitions_without_memory: (self.partitions_without_memory)(),
             problems: truncate((self.problems)()),
+            details: None,
         }
     }
 }

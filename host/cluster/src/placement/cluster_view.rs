@@ -28,11 +28,13 @@ pub fn node_views(
         let known = known.get(&node);
         let is_alive = reports.0.contains_key(&node)
             || known.is_some_and(|known| known.liveness != NodeLiveness::Unreachable);
-        let state = if decisions.removed.contains(&node) {
+        let has_departed = decisions.departed.contains(&node);
+        let is_gone = has_departed && !reports.0.contains_key(&node);
+        let state = if is_gone || decisions.removed.contains(&node) {
             NodeState::Removed
         } else if !is_alive {
             NodeState::Unreachable { since: liveness.unreachable_since(node) }
-        } else if decisions.draining.contains(&node) {
+        } else if has_departed || decisions.draining.contains(&node) {
             NodeState::Draining
         } else {
             NodeState::Alive

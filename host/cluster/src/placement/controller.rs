@@ -11,7 +11,7 @@ use std::{
 
 use stead_api::TargetPlacement;
 use stead_consensus::Consensus;
-use stead_model::{NodeId, PartitionCount, PartitionId};
+use stead_model::{FormatLevel, NodeId, PartitionCount, PartitionId};
 use stead_node::Clock;
 use stead_placement::{
     ClusterView, NodeState, NodeView, PartitionPlan, Plan, PlanStatus, Progress, Settings, Target,
@@ -27,10 +27,13 @@ use super::{
 use crate::{
     membership::liveness::LivenessTable,
     metadata::{
-        log::MetadataLog,
+        log::{MetadataError, MetadataLog},
         node_decisions::{Decision, NodeDecisionLog, NodeDecisions},
     },
-    operations::group_reports::{GroupReports, ReportCollector},
+    operations::{
+        group_reports::{GroupReports, ReportCollector},
+        node_details::Phase,
+    },
 };
 
 /// How often the controller plans while something changes.
@@ -59,6 +62,8 @@ pub struct PlacementController {
 struct Rounds {
     target: Option<Target>,
     unwritable_disks: UnwritableDisks,
+    /// The last reported machine of each node. A missed report must not change the target.
+    machines: BTreeMap<NodeId, Option<String>>,
     /// The number of rounds in a row without any change.
     idle: u32,
     last: Instant,
@@ -83,6 +88,7 @@ impl PlacementController {
             let rounds = rounds.get_or_insert_with(|| Rounds {
                 target: None,
                 unwritable_disks: UnwritableDisks::default(),
+                machines: BTreeMap::new(),
                 idle: 0,
                 last: Instant::now(),
                 observed: Default::default(),
@@ -110,12 +116,21 @@ impl PlacementController {
         rounds.unwritable_disks.update(&health, Instant::now());
         let unwritable_disks = rounds.unwritable_disks.nodes();
         let mut nodes = node_views(&self.liveness, &reports, &decisions);
+        rounds.machines.retain(|node, _| nodes.contains_key(node));
         for (node, view) in &mut nodes {
             view.can_lead = !unwritable_disks.contains(node);
             if let Some(health) = health.get(node) {
                 view.can_lead &= !health.is_stopping;
                 view.partitions_without_memory.clone_from(&health.partitions_without_memory);
             }
+            if let Some(details) = health.get(node).and_then(|health| health.details.as_ref()) {
+                rounds.machines.insert(*node, details.machine.clone());
+                // No change may count on the vote of a node that is about to exit with its replicas.
+                if details.phase == Phase::Exiting && view.state == NodeState::Alive {
+                    view.state = NodeState::Unreachable { since: self.clock.now() };
+                }
+            }
+            view.machine = rounds.machines.get(node).cloned().flatten();
         }
         let latest = reports.latest();
         let mut partitions: BTreeMap<_, _> = latest
@@ -162,7 +177,7 @@ impl PlacementController {
         }
     }
 
-    /// Ends the drain of unreachable nodes without replicas. If such a node returns, it can get
+    /// Ends the drain of unreachable nodes without replicas: they have departed. If such a node returns, it can get
     /// replicas again. Returns the task that records this: another change of the metadata may
     /// take long, and placement must not wait for it.
     fn end_finished_drains(
@@ -171,22 +186,38 @@ impl PlacementController {
         reports: &GroupReports,
         decisions: &NodeDecisions,
     ) -> Option<JoinHandle<()>> {
-        let members = reports.members();
-        let is_finished = |node: &&NodeId| {
-            !nodes.get(node).is_some_and(|view| view.state.is_alive()) && !members.contains(node)
+        let is_alive = |node: &NodeId| nodes.get(node).is_some_and(|view| view.state.is_alive());
+        let has_left = |node: &&NodeId| {
+            !is_alive(node)
+                && reports
+                    .settled_members(self.count)
+                    .is_some_and(|members| !members.contains(node))
         };
-        let finished: Vec<_> = decisions
-            .draining
-            .iter()
-            .filter(is_finished)
-            .map(|node| (*node, Decision::CancelDrain))
-            .collect();
+        let end = match self.reports.level() >= FormatLevel::HANDOVER {
+            true => Decision::Depart,
+            false => Decision::CancelDrain,
+        };
+        let left = decisions.draining.iter().filter(has_left).map(|node| (*node, end));
+        let returned = decisions.departed.iter().filter(|node| is_alive(node));
+        let finished: Vec<_> =
+            left.chain(returned.map(|node| (*node, Decision::CancelDrain))).collect();
         if finished.is_empty() {
             return None;
         }
-        let (log, decisions) = (self.log.clone(), Arc::clone(&self.decisions));
+        let (log, observed) = (self.log.clone(), decisions.clone());
+        let decisions = Arc::clone(&self.decisions);
         Some(tokio::spawn(async move {
-            let record = |change| async move { decisions.record(&change, &finished).await };
+            // A node may have returned or begun another drain meanwhile. Then the next round decides.
+            let record = |change| async move {
+                decisions.refresh().await;
+                if decisions.current() == observed {
+                    decisions.record(&change, &finished).await?;
+                    for (node, _) in finished.iter().filter(|(_, end)| *end == Decision::Depart) {
+                        tracing::info!(node = %node.short(), "recorded the departure of a node");
+                    }
+                }
+                Ok::<_, MetadataError>(())
+            };
             if let Ok(Err(error)) = log.change(record).await {
                 tracing::info!(%error, "could not record that drains have ended");
             }

@@ -79,6 +79,9 @@ impl Drain {
                      cluster.grace, without a drain"
                 ));
             }
+            Some(NodeState::Removed) if !decisions.removed.contains(&node) => {
+                return refused(format!("node {short} has left the cluster, and has no replicas"));
+            }
             Some(NodeState::Removed) => {
                 return refused(format!("node {short} was removed from the cluster"));
             }

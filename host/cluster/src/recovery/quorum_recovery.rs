@@ -1,8 +1,8 @@
 //! Recovers partitions whose quorum is lost for good: an operator names the lost nodes, and each
 //! partition continues from its newest remaining replica.
 //!
-//! A partition without a quorum waits while a known node is neither present nor named as lost. That
-//! node may have the newest replica, even if no present replica lists it as a member: the present
+//! A partition without a quorum waits while a known node is neither present, nor departed, nor named as
+//! lost. That node may have the newest replica, even if no present replica lists it as a member: the present
 //! replica may be one that was replaced, on a node that has returned.
 //!
 //! The order matters, and every step can be repeated if the recovery is interrupted:
@@ -31,7 +31,7 @@ use crate::{
     metadata::{
         leader::MetadataLeader,
         log::MetadataLog,
-        node_decisions::{DECISIONS_MAX, Decision, NodeDecisionLog},
+        node_decisions::{DECISIONS_MAX, Decision, NodeDecisionLog, NodeDecisions},
     },
     operations::{
         group_reports::{GroupReports, ReportCollector},
@@ -66,6 +66,8 @@ enum Action {
 struct AbsentNodes {
     /// The nodes that an operator named as lost, now or in an earlier recovery.
     lost: BTreeSet<NodeId>,
+    /// The nodes that handed their replicas over before they left.
+    departed: BTreeSet<NodeId>,
     /// All others. They may return with their data.
     awaited: BTreeSet<NodeId>,
 }
@@ -158,7 +160,7 @@ impl QuorumRecovery {
                 "name the nodes that are lost for good: 1 to {DECISIONS_MAX}"
             )));
         }
-        let removed = self.decisions.current().removed;
+        let NodeDecisions { removed, departed, .. } = self.decisions.current();
         let (alive, known, members) =
             (self.liveness.alive(), self.liveness.known(), reports.members());
         for node in &named {
@@ -168,7 +170,8 @@ impl QuorumRecovery {
                     "node {short} is alive: only unreachable nodes can be removed"
                 )));
             }
-            if !known.contains_key(node) && !members.contains(node) && !removed.contains(node) {
+            let has_left = removed.contains(node) || departed.contains(node);
+            if !known.contains_key(node) && !members.contains(node) && !has_left {
                 return Err(ClusterChangeError::UnknownNode(format!(
                     "no alive node knows of a node {short}; `stead cluster status` lists the \
                      unreachable nodes"
@@ -177,8 +180,9 @@ impl QuorumRecovery {
         }
         let lost: BTreeSet<NodeId> = named.union(&removed).copied().collect();
         let is_awaited = |node: &NodeId| !reports.0.contains_key(node) && !lost.contains(node);
-        let awaited = known.into_keys().chain(members).filter(is_awaited).collect();
-        Ok(AbsentNodes { lost, awaited })
+        let absent = known.into_keys().chain(members).filter(is_awaited);
+        let (departed, awaited) = absent.partition(|node| departed.contains(node));
+        Ok(AbsentNodes { lost, departed, awaited })
     }
 
     fn actions(
@@ -346,7 +350,9 @@ fn action(
     }
     let Some((survivor, group)) = newest else { return Action::CreateAnew };
     let above = replicas.values().map(|group| group.term).max().unwrap_or(group.term);
-    match group.voters.intersection(&absent.lost).next() {
+    let mut gone =
+        group.voters.intersection(&absent.lost).chain(group.voters.intersection(&absent.departed));
+    match gone.next() {
         Some(lost) => Action::ContinueFrom { survivor, lost: *lost, above },
         // All voters are present, so the missing replicas will be created.
         None => Action::None,
@@ -398,7 +404,7 @@ mod tests {
     }
 
     fn absent(lost: &[u128], awaited: &[u128]) -> AbsentNodes {
-        AbsentNodes { lost: ids(lost), awaited: ids(awaited) }
+        AbsentNodes { lost: ids(lost), departed: ids(&[]), awaited: ids(awaited) }
     }
 
     fn continue_from(survivor: u128, lost: u128, above: u64) -> Action {
@@ -435,6 +441,12 @@ mod tests {
         check(&both, &[], &absent(&[2, 3], &[]), &continue_from(4, 2, 5));
         // If node 4 is lost, too, the old replica is the best one.
         check(&replaced, &[], &absent(&[2, 3, 4], &[]), &continue_from(1, 2, 2));
+    }
+
+    #[test]
+    fn outdated_replica_continues_without_its_departed_voters() {
+        let absent = AbsentNodes { departed: ids(&[2, 3]), ..absent(&[4, 5, 6], &[]) };
+        check(&[(1, group(&[1, 2, 3], 2, 10))], &[], &absent, &continue_from(1, 2, 2));
     }
 
     #[test]

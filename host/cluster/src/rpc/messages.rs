@@ -23,7 +23,7 @@ use stead_placement::Step;
 
 use crate::{
     metadata::{format_level::LevelReport, view_changes::ViewChange},
-    operations::node_health::NodeHealth,
+    operations::{node_details::NodeDetails, node_health::NodeHealth},
 };
 
 /// A request to another node.
@@ -126,6 +126,10 @@ pub enum Request {
     Commits,
     /// Read a replica for a backup.
     ReadReplica(PartitionId, ReplicaRead),
+
+    // Since `FormatLevel::HANDOVER`:
+    /// Return the receiver's health and details.
+    NodeDetails,
 }
 
 /// The response to a request of the corresponding kind.
@@ -181,6 +185,7 @@ pub enum Response {
     Paused(bool),
     Commits(Vec<(PartitionId, EntryId)>),
     ReplicaData(Result<BackupResponse, CallError>),
+    NodeDetails(NodeHealth, NodeDetails),
 }
 
 /// A part of a component.

@@ -23,7 +23,7 @@ use crate::{
         format_level::ClusterLevel, type_changes::TypeChanges, type_sync::TypeSync,
         view_changes::ViewChanges,
     },
-    operations::node_health::HealthReporter,
+    operations::{node_details::OwnDetails, node_health::HealthReporter},
     placement::{controller::PlacementController, drain::Drain, executor::StepExecutor},
     recovery::quorum_recovery::QuorumRecovery,
 };
@@ -44,6 +44,7 @@ pub(crate) struct RpcServer<G: ActorGuests> {
     pub type_changes: TypeChanges,
     pub view_changes: ViewChanges,
     pub health: HealthReporter,
+    pub details: Arc<OwnDetails>,
     pub counters: Arc<dyn Fn() -> NodeCounters + Send + Sync>,
     pub executor: Arc<StepExecutor>,
     pub controller: Arc<PlacementController>,
@@ -274,6 +275,10 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
             }
             Request::NodeHealth => {
                 std::future::ready(Response::NodeHealth(self.health.health())).boxed()
+            }
+            Request::NodeDetails => {
+                let response = Response::NodeDetails(self.health.health(), self.details.report());
+                std::future::ready(response).boxed()
             }
             Request::NodeCounters => {
                 std::future::ready(Response::NodeCounters((self.counters)())).boxed()

@@ -26,7 +26,7 @@ pub async fn ready(State(service): State<Arc<dyn Service>>, uri: Uri) -> (Status
     if ready && uri.query() == Some("replicated") && service.awaits_replicas().await {
         ready = false;
         problems.push(
-            "this node is new, and replicas are still missing; see `stead cluster status`".into(),
+            "this node is new, and replicas are still missing or views are being built; see `stead cluster status`".into(),
         );
     }
     let status = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };

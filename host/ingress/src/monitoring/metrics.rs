@@ -112,6 +112,21 @@ impl Metrics {
             "Further nodes that cluster.replicas needs",
             cluster.replicas_configured.saturating_sub(cluster.replicas_target),
         );
+        self.gauge(
+            "cluster_single_machine_partitions",
+            "Partitions with a majority of their voters on one machine",
+            cluster.machine_majorities.iter().map(|machine| machine.partitions.len() as u64).sum(),
+        );
+        if let Some((estimate_ms, timeout_ms)) =
+            own.handover_estimate_ms.zip(own.handover_timeout_ms)
+        {
+            self.seconds(
+                "handover_estimate_seconds",
+                "Time to hand the replicas over",
+                estimate_ms,
+            );
+            self.seconds("handover_timeout_seconds", "Time that the node has for that", timeout_ms);
+        }
         let terms =
             self.gauges("cluster_partition_term", "Raft's term; each election increases it");
         for partition in &cluster.partitions {
@@ -156,6 +171,10 @@ impl Metrics {
 
     fn gauge(&mut self, name: &str, help: &str, value: u64) {
         self.0.register(name, help, ConstGauge::new(value));
+    }
+
+    fn seconds(&mut self, name: &str, help: &str, ms: u64) {
+        self.0.register(name, help, ConstGauge::new(ms as f64 / 1e3));
     }
 
     fn gauges(&mut self, name: &str, help: &str) -> Gauges {

@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use stead_auth::Secret;
+use stead_cluster::HandoverMode;
 
 use super::{
     ByteSize, NodeUrl,
@@ -147,6 +148,14 @@ section! {
         format_level_max: u16 = "0";
         /// The failure zone of this node. Replicas are spread over zones.
         zone: String = "";
+        /// The machine that runs this node. No machine gets a majority of a partition's replicas, unless
+        /// there are too few machines.
+        machine: String = "";
+        /// What a stopping node hands over before it exits: its `leaderships`; also its `replicas`, for a
+        /// node whose disk doesn't return; or its replicas only `as-needed` to keep each partition's majority.
+        handover: HandoverMode = "leaderships";
+        /// How long a stopping node stays at most, unless it hands over only its leaderships.
+        handover_timeout: Duration = "5m", SECOND => DAY;
         /// How long a node may be unreachable before its replicas are replaced on other nodes.
         grace: Duration = "10s", Duration::from_millis(100) => DAY;
         /// Maximum rate at which the node sends partition snapshots, in bytes per second.

@@ -9,7 +9,7 @@ use std::{
 use serde_json::{Value, json};
 
 use stead_auth::Secret;
-use stead_cluster::Seed;
+use stead_cluster::{HandoverMode, Seed};
 
 use super::{ByteSize, duration};
 
@@ -244,28 +244,25 @@ impl SettingValue for Seeds {
     }
 }
 
-/// Defines a setting that is one of two words.
+/// Defines a setting that is one of a few words.
 macro_rules! choice_value {
-    ($choice:ident { $first:ident = $first_text:literal, $second:ident = $second_text:literal }) => {
+    ($choice:ident { $($variant:ident = $text:literal),+ }) => {
         impl SettingValue for $choice {
             const TOML_TYPE: TomlType = TomlType::String;
 
             fn parse(text: &str) -> Result<Self, InvalidValue> {
                 match text {
-                    $first_text => Ok(Self::$first),
-                    $second_text => Ok(Self::$second),
-                    _ => Err(format!(
-                        concat!("invalid value {:?}: expected ", $first_text, " or ", $second_text),
-                        text
-                    )
-                    .into()),
+                    $($text => Ok(Self::$variant),)+
+                    _ => {
+                        let expected = [$($text),+].join(" or ");
+                        Err(format!("invalid value {text:?}: expected {expected}").into())
+                    }
                 }
             }
 
             fn to_text(&self) -> String {
                 match self {
-                    Self::$first => $first_text.into(),
-                    Self::$second => $second_text.into(),
+                    $(Self::$variant => $text.into(),)+
                 }
             }
         }
@@ -282,6 +279,8 @@ pub enum Bootstrap {
 }
 
 choice_value!(Bootstrap { Create = "create", Join = "join" });
+
+choice_value!(HandoverMode { Leaderships = "leaderships", AsNeeded = "as-needed", Replicas = "replicas" });
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]

@@ -134,6 +134,11 @@ pub async fn run_until(
     let _ = cluster_opened.send(cluster.clone());
     on_ready(addresses);
     shutdown.requested().await;
+    let handed_over = cluster.hand_over().await.map_err(|error| {
+        CliError::failed(error.to_string())
+            .hint("keep this node's data directory until `stead cluster status` shows no lost majority")
+            .hint("if other nodes were there, raise cluster.handover-timeout and the grace period")
+    });
     if !cluster.resign().await {
         tracing::warn!("could not transfer the leadership of all partitions to other nodes");
     }
@@ -142,7 +147,7 @@ pub async fn run_until(
     if let Some(exporter) = exporter {
         exporter.stop().await;
     }
-    stopped
+    stopped.and(handed_over)
 }
 
 /// Finishes accepted requests, then closes all stores.

@@ -156,6 +156,12 @@ pub fn cluster(
         may_create: section.bootstrap == Bootstrap::Create,
         bootstrap_grace: section.bootstrap_grace,
         zone: section.zone.clone(),
+        machine: machine(&section.machine)?,
+        handover: stead_cluster::HandoverOptions {
+            mode: section.handover,
+            timeout: section.handover_timeout,
+            transfer_rate: section.transfer_rate.0,
+        },
         placement: PlacementSettings {
             replicas,
             grace_ms: duration::as_ms(section.grace),
@@ -171,6 +177,15 @@ pub fn cluster(
         },
         has_fault_injection: config.chaos.enabled,
     }))
+}
+
+/// Checks `cluster.machine`. Its limit is that of host names.
+fn machine(name: &str) -> Result<Option<String>, CliError> {
+    if name.len() > 253 || name.contains(char::is_control) {
+        return Err(CliError::failed(format!("cluster.machine: invalid name {name:?}"))
+            .hint("expected at most 253 bytes, without control characters"));
+    }
+    Ok((!name.is_empty()).then(|| name.to_owned()))
 }
 
 /// Parses `cluster.advertise`. Without a port, the port of `cluster.listen` is used.

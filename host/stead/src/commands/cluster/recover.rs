@@ -19,7 +19,7 @@ use crate::{
 /// Each such partition continues from its newest remaining replica. Acknowledged commands
 /// that this replica lacks are lost. A partition without any remaining replica starts empty.
 /// Partitions that have a majority are not changed. The others wait until every unreachable node
-/// has returned or is named as lost. The lost nodes are refused if they return with their old
+/// has returned or is named as lost, except nodes that were drained before they left. The lost nodes are refused if they return with their old
 /// data.
 ///
 /// Without --i-accept-data-loss, only shows what would happen.
@@ -57,10 +57,22 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let action = "recovering lost majorities";
     let request = Request::new(Method::POST, "/cluster/recover").json(&body);
     let response = session.admin.send(action, request).await?;
-    if session.screen.json {
-        return session.screen.document(&response.body);
+    let recovery: QuorumRecoveryReport = response.json(action)?;
+    match session.screen.json {
+        true => session.screen.document(&response.body)?,
+        false => print_recovery(&session.screen, &recovery, args)?,
     }
-    print_recovery(&session.screen, &response.json(action)?, args)
+    let is_preview = args.dry_run || session.screen.json && !args.i_accept_data_loss;
+    if is_preview || !recovery.recovered.is_empty() || recovery.skipped.is_empty() {
+        return Ok(());
+    }
+    let awaited = recovery.skipped.iter().flat_map(|partition| &partition.awaited_nodes);
+    let awaited: BTreeSet<&str> = awaited.map(String::as_str).collect();
+    Err(CliError::failed(format!(
+        "no partition can be recovered without {}",
+        list_nodes(awaited.into_iter())
+    ))
+    .hint("restart what can be restarted, and add the rest to --lost"))
 }
 
 fn print_recovery(

@@ -74,8 +74,17 @@ fn print_status(
 }
 
 fn node_table(status: &ClusterStatus) -> Table {
-    let columns =
-        ["node", "state", "leader of", "voter in", "learner in", "zone", "peers", "ingress"];
+    let columns = [
+        "node",
+        "state",
+        "leader of",
+        "voter in",
+        "learner in",
+        "zone",
+        "peers",
+        "ingress",
+        "machine",
+    ];
     let mut table = Table::new(columns).align_right(2).align_right(3).align_right(4);
     for node in &status.nodes {
         let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".into());
@@ -89,6 +98,7 @@ fn node_table(status: &ClusterStatus) -> Table {
             or_dash(&node.zone),
             or_dash(&node.peer_address),
             or_dash(&node.ingress_address),
+            or_dash(&node.machine),
         ]);
     }
     table
@@ -100,11 +110,12 @@ fn node_state(node: &ClusterNode) -> String {
         NodeLiveness::Suspect => "suspected",
         NodeLiveness::Unreachable => "unreachable",
     };
+    let state = if node.leaving { format!("{state}, leaving") } else { state.into() };
     match (node.removed, node.draining) {
         (true, _) => format!("{state}, removed"),
         (false, true) if node.replicas_to_drain == 0 => format!("{state}, drained"),
         (false, true) => format!("{state}, draining"),
-        (false, false) => state.into(),
+        (false, false) => state,
     }
 }
 

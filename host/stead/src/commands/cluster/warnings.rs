@@ -10,6 +10,8 @@ use crate::output::{Screen, format_count, format_timestamp, short_id};
 /// Prints a warning for each problem in the status.
 pub fn print_warnings(screen: &Screen, status: &ClusterStatus) {
     warn_of_few_replicas(screen, status);
+    warn_of_shared_machines(screen, status);
+    warn_of_slow_handovers(screen, status);
     warn_of_node_problems(screen, status);
     warn_of_unreachable_nodes(screen, status);
     warn_of_lost_majorities(screen, status);
@@ -30,6 +32,32 @@ fn warn_of_few_replicas(screen: &Screen, status: &ClusterStatus) {
         "partitions have {current} of {configured} replicas, because there are too few nodes: \
          {consequence}"
     ));
+}
+
+fn warn_of_shared_machines(screen: &Screen, status: &ClusterStatus) {
+    for majority in &status.machine_majorities {
+        screen.warning(format!(
+            "machine {:?} has a majority of the replicas of {} partitions, and its loss would stop \
+             them; run nodes on more machines",
+            majority.machine,
+            format_count(majority.partitions.len() as u64)
+        ));
+    }
+}
+
+fn warn_of_slow_handovers(screen: &Screen, status: &ClusterStatus) {
+    for node in &status.nodes {
+        let times = node.handover_estimate_ms.zip(node.handover_timeout_ms);
+        if let Some((estimate, timeout)) = times.filter(|(estimate, timeout)| estimate > timeout) {
+            screen.warning(format!(
+                "node {} may need {} s to hand its replicas over when it stops, and has {} s; raise \
+                 cluster.handover-timeout and the grace period, or use persistent volumes",
+                short_id(&node.node),
+                format_count(estimate.div_ceil(1_000)),
+                format_count(timeout / 1_000)
+            ));
+        }
+    }
 }
 
 fn warn_of_node_problems(screen: &Screen, status: &ClusterStatus) {
