@@ -400,7 +400,7 @@ impl Service for Cluster {
             }
             let (core, status) = (&self.0.core, self.cluster_status().await);
             let (deployed, copies) = (core.deployed_views.current().views, self.views());
-            let copy = |name| copies.iter().find(|copy| copy.name == *name);
+            let copy = |name: &ViewName| copies.iter().find(|copy| copy.name == *name);
             let views: Vec<_> = deployed.keys().map(copy).collect();
             let hands_over = core.details.handover.mode == HandoverMode::Replicas;
             !member.initial_replication.finish_if_complete(&status, &views, hands_over)
