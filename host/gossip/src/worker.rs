@@ -98,6 +98,9 @@ struct State {
     /// A duplicate of the runtime's socket. It can be read before the timers are checked, also if
     /// the runtime has not noticed new data yet.
     socket: UdpSocket,
+    /// An IPv6 socket knows IPv4 nodes by mapped addresses, such as `::ffff:10.0.0.1`. The protocol
+    /// must not see these, because nodes advertise the plain form.
+    is_ipv6: bool,
     events: broadcast::Sender<SequencedEvent>,
     shared: Arc<Shared>,
     identify_callers: BTreeMap<SocketAddr, Vec<IdentifyReply>>,
@@ -149,6 +152,7 @@ impl Worker {
             sessions,
             warned_at: None,
             socket: duplicate,
+            is_ipv6: socket.local_addr().map_err(GossipError::start)?.is_ipv6(),
             events,
             shared,
             identify_callers: BTreeMap::new(),
@@ -238,7 +242,8 @@ impl State {
     fn read_socket(&mut self) -> SocketState {
         let mut buffer = [0; BUFFER_BYTES];
         for _ in 0..READS_MAX {
-            match self.socket.recv_from(&mut buffer) {
+            match self.socket.recv_from(&mut buffer).map(|(length, from)| (length, unmapped(from)))
+            {
                 Ok((_, from)) if self.blocked.contains(&from) => {}
                 Ok((length, from)) => {
                     let bytes = buffer.get(..length).unwrap_or_default();
@@ -275,9 +280,13 @@ impl State {
     }
 
     fn send(&self, to: SocketAddr, datagram: &[u8]) {
+        let destination = match to {
+            SocketAddr::V4(to) if self.is_ipv6 => (to.ip().to_ipv6_mapped(), to.port()).into(),
+            SocketAddr::V4(_) | SocketAddr::V6(_) => to,
+        };
         // The protocol tolerates lost datagrams.
         if !self.blocked.contains(&to)
-            && let Err(error) = self.socket.send_to(datagram, to)
+            && let Err(error) = self.socket.send_to(datagram, destination)
         {
             tracing::debug!(%error, %to, "can't send a datagram");
         }
@@ -393,4 +402,9 @@ impl State {
             published.counters = counters;
         });
     }
+}
+
+fn unmapped(mut address: SocketAddr) -> SocketAddr {
+    address.set_ip(address.ip().to_canonical());
+    address
 }

@@ -2,6 +2,7 @@
 //!
 //! `STEAD_CLUSTER_ROUNDS` sets the number of faults and of rolling restarts for soaks.
 
+mod address_families;
 mod bootstrap;
 mod consumer_groups;
 mod disk_full;

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, path::PathBuf};
 use stead_ingress::{Listener, TlsCertificate};
 use tokio::net::TcpListener;
 
-use super::describe_busy_port;
+use super::{address_family::bind_with_fallback, describe_busy_port};
 use crate::{config::NodeConfig, error::CliError};
 
 pub struct Listeners {
@@ -91,7 +91,7 @@ pub fn local_address(listener: &TcpListener) -> Result<SocketAddr, CliError> {
 }
 
 fn listen(setting: &str, address: SocketAddr) -> Result<TcpListener, CliError> {
-    stead_ingress::listen(address).map_err(|cause| {
+    bind_with_fallback(address, stead_ingress::listen).map_err(|cause| {
         let error = CliError::failed(format!("{setting}: could not listen on {address}: {cause}"));
         match cause.kind() {
             std::io::ErrorKind::AddrInUse => {

@@ -1,5 +1,6 @@
 //! The node process: binds its addresses, opens the cluster node, serves until shutdown.
 
+mod address_family;
 #[cfg(target_os = "linux")]
 mod huge_pages;
 mod listeners;
