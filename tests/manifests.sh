@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Checks deploy/ without a cluster: the Kubernetes manifests against the schemas of Kubernetes
-# and against the program, the Dockerfile, and the systemd unit. Installs Python packages into
-# target/. Needs python3 with venv; as root on Debian the script installs that, too.
+# Checks deploy/ without a cluster: the Kubernetes manifests and the Helm chart against the schemas
+# of Kubernetes and against the program, the Dockerfile, and the systemd unit. Installs Python
+# packages and Helm into target/. Needs micromamba, and python3 with venv; as root on Debian the
+# script installs the latter, too.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -26,4 +27,5 @@ if [ ! -e "$environment/complete" ]; then
         fail 'could not install deploy/check/requirements.txt; is there a network?'
     touch "$environment/complete"
 fi
+bash tests/kubernetes/tools.sh helm
 PYTHONDONTWRITEBYTECODE=1 exec "$environment/bin/python" deploy/check

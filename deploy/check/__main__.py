@@ -1,11 +1,13 @@
-"""Checks deploy/: the Kubernetes manifests against schemas and rules, the Dockerfile, and the
-systemd unit. Then plants mistakes and checks that each is found.
+"""Checks deploy/: the Kubernetes manifests and the Helm chart against schemas and rules, the
+Dockerfile, and the systemd unit. Then plants mistakes and checks that each is found.
 
 Run it with `bash tests/manifests.sh`, which installs the required packages.
 """
 
 import sys
+from collections.abc import Iterator
 
+import chart
 import image
 import mistakes
 import rules
@@ -16,7 +18,7 @@ from variant import Variant, files, read
 
 VARIANTS = ("deployment", "statefulset")
 # Fields in which the pods of the variants may differ.
-OWN_FIELDS = {"STEAD_CLUSTER_GRACE", "initialDelaySeconds", "ephemeral-storage", "volumes"}
+OWN_FIELDS = {"STEAD_CLUSTER_GRACE", "STEAD_CLUSTER_HANDOVER", "matchLabelKeys", "ephemeral-storage", "volumes"}
 
 
 def check_rules(variant: Variant) -> list[str]:
@@ -57,6 +59,16 @@ def check_manifests(variants: list[Variant]):
         yield f"the pods of {one.name} and {other.name} differ in more than {sorted(OWN_FIELDS)}"
 
 
+def check_chart(variants: list[Variant]) -> Iterator[str]:
+    for variant in variants:
+        yield from chart.differences(variant)
+        for rendered in chart.examples(variant.name):
+            found = [f"{rendered.name}: {wrong}" for manifest in rendered.manifests for wrong in schemas.wrong(manifest)]
+            yield from found or check_rules(rendered)
+    yield from chart.values_without_effect()
+    yield from chart.wrong_values_accepted()
+
+
 def plant_mistakes(variants: list[Variant]):
     planted = 0
     for variant in variants:
@@ -74,7 +86,7 @@ def plant_mistakes(variants: list[Variant]):
 
 def main() -> int:
     variants = [Variant.load(name) for name in VARIANTS]
-    wrong = [*check_manifests(variants), *image.wrong(), *unit.wrong()]
+    wrong = [*check_manifests(variants), *check_chart(variants), *image.wrong(), *unit.wrong()]
     # Mistakes are planted only into correct files.
     wrong = wrong or [*plant_mistakes(variants), *image.mistakes_missed(), *unit.mistakes_missed()]
     for sentence in wrong:

@@ -1,6 +1,8 @@
 """Mistakes that the checks must find. A mistake that isn't found shows a broken check."""
 
 import copy
+from collections.abc import Callable
+from typing import Any
 
 from variant import Variant
 
@@ -21,6 +23,17 @@ def change(*path, to):
     return make
 
 
+def without_variable(name: str) -> Callable[[dict[str, Any]], None]:
+    """A mistake that deletes an environment variable of the container."""
+
+    def make(manifest: dict[str, Any]) -> None:
+        (container,) = manifest["spec"]["template"]["spec"]["containers"]
+        container["env"] = [variable for variable in container["env"] if variable["name"] != name]
+
+    return make
+
+
+CLAIM = ("spec", "volumeClaimTemplates", 0, "spec")
 POD = ("spec", "template", "spec")
 CONTAINER = (*POD, "containers", 0)
 
@@ -60,7 +73,15 @@ MISTAKES = [
     ("PodDisruptionBudget", "stead", change("spec", "maxUnavailable", to=2), "more than one pod go"),
     (None, "stead", change("spec", "replicas", to=2), "survive no failure"),
     ("Deployment", "stead", change("spec", "strategy", "rollingUpdate", "maxUnavailable", to=1), "before the new one"),
-    ("Deployment", "stead", change(*CONTAINER, "readinessProbe", "initialDelaySeconds", to=5), "faster than the replacement"),
+    ("Deployment", "stead", change(*CONTAINER, "readinessProbe", "initialDelaySeconds", to=65), "from a delay"),
+    (None, "stead", change(*CONTAINER, "readinessProbe", "periodSeconds", to=10), "a node that has exited"),
+    (None, "stead", without_variable("STEAD_CLUSTER_HANDOVER"), "pods that end together"),
+    (None, "stead", without_variable("STEAD_CLUSTER_MACHINE"), "not the pod's machine"),
+    ("ConfigMap", "stead", change("data", "STEAD_CLUSTER_HANDOVER_TIMEOUT", to="10m"), "a stop may take"),
+    ("ConfigMap", "stead", change("data", "STEAD_MONITORING_LISTEN", to="0.0.0.0:8083"), "in an IPv6 cluster"),
+    (None, "stead", change(*POD, "topologySpreadConstraints", 0, "nodeTaintsPolicy", to=None), "tainted machines"),
+    ("Deployment", "stead", change(*POD, "topologySpreadConstraints", 0, "matchLabelKeys", to=None), "about to delete"),
+    ("StatefulSet", "stead", change(*CLAIM, "accessModes", to=["ReadWriteOncePod"]), "applies fsGroup"),
     ("Deployment", "stead", change("spec", "progressDeadlineSeconds", to=50), "a rollout fails before"),
     ("StatefulSet", "stead", change("spec", "podManagementPolicy", to="OrderedReady"), "the first pod waits"),
     ("StatefulSet", "stead", change("spec", "serviceName", to="stead"), "serviceName"),
@@ -75,7 +96,8 @@ MISTAKES = [
     (None, "stead", change(*CONTAINER, "volumeMounts", 0, "mountPath", to="/var"), "node.data"),
     (None, "stead", change(*CONTAINER, "volumeMounts", 0, "name", to="disk"), "there is no volume"),
     ("Deployment", "stead", change(*POD, "volumes", 0, to=EMPTY_DIR), "size limit of emptyDir"),
-    ("ConfigMap", "stead", change("data", "STEAD_MEMORY_GUESTS_MAX", to="4GiB"), "the settings need"),
+    (None, "stead", change(*CONTAINER, "resources", "limits", "memory", to="256Mi"), "all languages need"),
+    (None, "stead", without_variable("STEAD_MEMORY_TOTAL"), "not the pod's memory limit"),
     (None, "stead", change(*CONTAINER, "resources", "requests", "memory", to="1Gi"), "first to be evicted"),
     (None, "stead", change(*CONTAINER, "resources", "limits", "cpu", to="1"), "but not limited"),
     (None, "stead", change(*CONTAINER, "resources", "limits", "ephemeral-storage", to="1Gi"), "evicts pods with"),

@@ -3,22 +3,20 @@
 A rule takes a variant and yields a sentence for each error.
 """
 
+from collections.abc import Iterator
+
 import sources
+from variant import Variant
 
 # A stop takes up to twice the stop timeout, for requests and then for accepted work. These
 # seconds are for leadership transfers and for closing the stores.
 STOP_SPARE_S = 10
-# Memory that the settings don't limit: about 270 MiB for an empty node, and four uploads of the
-# largest component (64 MiB) at once.
-MEMORY_SPARE_MIB = 640
-# The settings that limit the rest.
-MEMORY_SETTINGS = (
-    "STEAD_MEMORY_GUESTS_MAX",
-    "STEAD_MEMORY_COMPILER_MAX",
-    "STEAD_MEMORY_REQUEST_HEADS_MAX",
-    "STEAD_MEMORY_STORE_CACHES",
-    "STEAD_INGRESS_BODIES_SIZE_MAX",
-)
+# A node may exceed its handover timeout by this much.
+HANDOVER_SPARE_S = 8
+# A node that leaves relies on the kubelet to notice within this time that it isn't ready.
+UNREADY_NOTICE_S_MAX = 5
+# A node with less memory can't compile the components of all languages.
+MEMORY_MIB_MIN = 1536
 
 
 def selectors_match_the_pods(variant):
@@ -60,6 +58,9 @@ def ports_are_those_listened_on(variant):
         wanted[name] = (int(port), "UDP" if name == "gossip" else "TCP")
         if host not in ("0.0.0.0", "[::]"):
             yield f"STEAD_{section}_LISTEN is {address}, which other pods and probes don't reach"
+        # The address between nodes follows the family of the advertised address.
+        elif host == "0.0.0.0" and section != "CLUSTER":
+            yield f"STEAD_{section}_LISTEN is {address}, which nobody reaches in an IPv6 cluster"
     if variant.ports != wanted:
         yield f"the pod's ports are {variant.ports}, and the node listens on {wanted}"
 
@@ -118,10 +119,22 @@ def probes_use_the_right_paths(variant):
 def a_stop_has_time(variant):
     stop = sources.seconds(variant.environment["STEAD_NODE_STOP_TIMEOUT"])
     before = variant.container["lifecycle"]["preStop"]["sleep"]["seconds"]
-    needed = before + 2 * stop + STOP_SPARE_S
+    handover = sources.seconds(variant.environment["STEAD_CLUSTER_HANDOVER_TIMEOUT"])
+    needed = before + handover + HANDOVER_SPARE_S + 2 * stop + STOP_SPARE_S
     grace = variant.pod["terminationGracePeriodSeconds"]
     if grace < needed:
         yield f"terminationGracePeriodSeconds is {grace}, and a stop may take {needed} s"
+
+
+def nodes_hand_over_before_they_exit(variant: Variant) -> Iterator[str]:
+    wanted = "replicas" if variant.is_deployment else "as-needed"
+    if variant.environment.get("STEAD_CLUSTER_HANDOVER") != wanted:
+        yield f"STEAD_CLUSTER_HANDOVER is not {wanted}, so pods that end together stop partitions"
+    probe = variant.container["readinessProbe"]
+    if probe["periodSeconds"] * probe["failureThreshold"] > UNREADY_NOTICE_S_MAX:
+        yield "the Service may still have a node that has exited"
+    if probe.get("initialDelaySeconds") or variant.workload["spec"].get("minReadySeconds"):
+        yield "readiness follows from a delay, not from what the node reports"
 
 
 def rollouts_take_one_node_at_a_time(variant):
@@ -135,11 +148,8 @@ def rollouts_take_one_node_at_a_time(variant):
         strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
         if spec.get("strategy") != strategy:
             yield "a rollout deletes a pod before the new one is ready"
-        delay = variant.container["readinessProbe"].get("initialDelaySeconds", 0)
-        if delay <= variant.pod["terminationGracePeriodSeconds"]:
-            yield "a rollout or evictions may be faster than the replacement of replicas"
-        if spec["progressDeadlineSeconds"] <= delay:
-            yield "a rollout fails before its first pod can be available"
+        if spec["progressDeadlineSeconds"] <= variant.pod["terminationGracePeriodSeconds"]:
+            yield "a rollout fails before a handover has to end"
     else:
         if spec.get("podManagementPolicy") != "Parallel":
             yield "the first pod waits to be ready, which needs the other pods"
@@ -157,6 +167,13 @@ def each_machine_has_one_node(variant):
         yield "pods may share a machine"
     if "topology.kubernetes.io/zone" not in spreads:
         yield "pods are not spread over zones"
+    for key, spread in spreads.items():
+        if spread.get("nodeTaintsPolicy") != "Honor":
+            yield f"the spread over {key} counts tainted machines"
+        if variant.is_deployment and spread.get("matchLabelKeys") != ["pod-template-hash"]:
+            yield f"the spread over {key} counts the pods that a rollout is about to delete"
+    if variant.environment.get("STEAD_CLUSTER_MACHINE") != {"fieldRef": {"fieldPath": "spec.nodeName"}}:
+        yield "STEAD_CLUSTER_MACHINE is not the pod's machine"
 
 
 def pods_have_no_privileges(variant):
@@ -183,17 +200,20 @@ def data_is_on_the_volume(variant):
         if "sizeLimit" in volume.get("emptyDir", {"sizeLimit": "not an emptyDir"}):
             yield "a size limit of emptyDir evicts all pods with their data at about the same time"
     else:
-        (volume,) = [claim["metadata"] for claim in variant.workload["spec"]["volumeClaimTemplates"]]
+        (claim,) = variant.workload["spec"]["volumeClaimTemplates"]
+        volume = claim["metadata"]
+        if claim["spec"]["accessModes"] != ["ReadWriteOnce"]:
+            yield "Kubernetes before 1.32 applies fsGroup only to volumes with ReadWriteOnce"
     if volume["name"] != mount["name"]:
         yield f"there is no volume {mount['name']}"
 
 
 def resources_fit_the_settings(variant):
     requests, limits = (variant.container["resources"].get(of, {}) for of in ("requests", "limits"))
-    bounded = sum(sources.mebibytes(variant.environment[name]) for name in MEMORY_SETTINGS)
-    needed = bounded + MEMORY_SPARE_MIB
-    if "memory" not in limits or sources.mebibytes(limits["memory"]) < needed:
-        yield f"the memory limit is {limits.get('memory')}, and the settings need {needed}Mi"
+    if "memory" not in limits or sources.mebibytes(limits["memory"]) < MEMORY_MIB_MIN:
+        yield f"the memory limit is {limits.get('memory')}, and all languages need {MEMORY_MIB_MIN}Mi"
+    if variant.environment.get("STEAD_MEMORY_TOTAL", {}).get("resourceFieldRef", {}).get("resource") != "limits.memory":
+        yield "STEAD_MEMORY_TOTAL is not the pod's memory limit"
     if requests.get("memory") != limits.get("memory"):
         yield "a pod that uses more memory than it asked for is among the first to be evicted"
     if "cpu" not in requests or "cpu" in limits:
@@ -208,4 +228,4 @@ def the_image_is_this_version(variant):
         yield f"the image is {variant.container['image']} instead of {wanted}"
 
 
-RULES = [rule for name, rule in list(globals().items()) if callable(rule) and not name.startswith("_")]
+RULES = [rule for rule in list(globals().values()) if callable(rule) and rule.__module__ == __name__]

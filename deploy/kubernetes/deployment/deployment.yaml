@@ -1,5 +1,5 @@
-# Nodes without persistent volumes. A pod's data is deleted with the pod. A new node replaces it
-# and receives its replicas from the others.
+# Nodes without persistent volumes. A pod's data is deleted with the pod, so its node hands its
+# replicas over to other nodes before it exits.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -8,11 +8,9 @@ metadata:
     app.kubernetes.io/name: stead
 spec:
   # At least three. STEAD_CLUSTER_EXPECTED_NODES must be equal when the cluster is created.
-  # Scale down by one pod at a time, and wait in between, because its data is deleted.
   replicas: 3
-  # A rollout deletes the data of every pod, one after the other. Each deletion must wait until
-  # the replicas of the previous pod have been replaced. The new pod starts first, so that three
-  # nodes can always have replicas. It is ready only when no replica is missing.
+  # The new pod starts first, so that it can take the replicas of the old one. It is ready only
+  # when no replica is missing.
   strategy:
     type: RollingUpdate
     rollingUpdate:
@@ -27,9 +25,9 @@ spec:
       labels:
         app.kubernetes.io/name: stead
     spec:
-      # The preStop delay, twice the stop timeout (for requests, then for accepted work), and time
-      # to transfer leaderships.
-      terminationGracePeriodSeconds: 60
+      # The preStop delay, the handover timeout, twice the stop timeout (for requests, then for
+      # accepted work), and time to transfer leaderships. A node exits as soon as it is done.
+      terminationGracePeriodSeconds: 360
       automountServiceAccountToken: false
       # Kubernetes would set variables such as STEAD_PORT, which look like settings.
       enableServiceLinks: false
@@ -48,12 +46,21 @@ spec:
           maxSkew: 1
           minDomains: 3
           whenUnsatisfiable: DoNotSchedule
+          # Otherwise a machine that takes no pods, such as that of the control plane, counts as
+          # empty, and the fourth pod waits for it forever.
+          nodeTaintsPolicy: Honor
+          # Only pods of the same revision count. Otherwise two new pods can end on one machine.
+          matchLabelKeys:
+            - pod-template-hash
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: stead
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
+          matchLabelKeys:
+            - pod-template-hash
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: stead
@@ -79,12 +86,27 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            # Replicas are spread over machines, also while two pods share one.
+            - name: STEAD_CLUSTER_MACHINE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            # The data is deleted with the pod, so the node gives its replicas to others first.
+            - name: STEAD_CLUSTER_HANDOVER
+              value: replicas
             # The requested cores. By default the node would use all cores of the machine.
             - name: STEAD_NODE_WORKER_THREADS
               valueFrom:
                 resourceFieldRef:
                   containerName: stead
                   resource: requests.cpu
+                  divisor: "1"
+            # The node derives its limits from this, also where it can't read its cgroup.
+            - name: STEAD_MEMORY_TOTAL
+              valueFrom:
+                resourceFieldRef:
+                  containerName: stead
+                  resource: limits.memory
                   divisor: "1"
           ports:
             - name: ingress
@@ -103,9 +125,9 @@ spec:
             httpGet:
               path: /healthz
               port: monitoring
-            periodSeconds: 2
+            periodSeconds: 1
             timeoutSeconds: 2
-            failureThreshold: 30
+            failureThreshold: 60
           # The process still responds. A lost quorum or a full disk passes, because a restart would
           # not help.
           livenessProbe:
@@ -121,9 +143,9 @@ spec:
             httpGet:
               path: /readyz?replicated
               port: monitoring
-            # By then the previous pod has ended, so its replicas count as missing.
-            initialDelaySeconds: 65
-            periodSeconds: 2
+            # A node that leaves reports that it isn't ready, and relies on the Service to drop it
+            # within seconds.
+            periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 3
           lifecycle:

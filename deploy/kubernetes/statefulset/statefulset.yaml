@@ -10,12 +10,13 @@ spec:
   # At least three. STEAD_CLUSTER_EXPECTED_NODES must be equal when the cluster is created.
   replicas: 3
   serviceName: stead-peers
-  # No pod is ready before a majority runs, so they must start together.
+  # No pod is ready before a majority runs, so they must start together. With this policy, a
+  # rollout may delete a pod while another one is down (kubernetes/kubernetes#96218), and scaling
+  # down deletes several at once. STEAD_CLUSTER_HANDOVER makes that safe.
   podManagementPolicy: Parallel
-  # One pod at a time, with time to catch up before the next one.
+  # One pod at a time.
   updateStrategy:
     type: RollingUpdate
-  minReadySeconds: 30
   # Only a person deletes data.
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
@@ -28,9 +29,9 @@ spec:
       labels:
         app.kubernetes.io/name: stead
     spec:
-      # The preStop delay, twice the stop timeout (for requests, then for accepted work), and time
-      # to transfer leaderships.
-      terminationGracePeriodSeconds: 60
+      # The preStop delay, the handover timeout, twice the stop timeout (for requests, then for
+      # accepted work), and time to transfer leaderships. A node exits as soon as it is done.
+      terminationGracePeriodSeconds: 360
       automountServiceAccountToken: false
       # Kubernetes would set variables such as STEAD_PORT, which look like settings.
       enableServiceLinks: false
@@ -43,18 +44,22 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
-        # One pod for each machine, so that a lost machine takes only one node with it. During a
-        # rollout on three machines, the fourth pod shares one. With fewer machines pods wait.
+        # One pod for each machine, so that a lost machine takes only one node with it. With
+        # fewer than three machines pods wait.
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           minDomains: 3
           whenUnsatisfiable: DoNotSchedule
+          # Otherwise a machine that takes no pods, such as that of the control plane, counts as
+          # empty, and a fourth pod waits for it forever.
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: stead
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: stead
@@ -84,12 +89,27 @@ spec:
             # before.
             - name: STEAD_CLUSTER_GRACE
               value: 5m
+            # Replicas are spread over machines, also while two pods share one.
+            - name: STEAD_CLUSTER_MACHINE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            # The node stays while a partition would have no majority without it.
+            - name: STEAD_CLUSTER_HANDOVER
+              value: as-needed
             # The requested cores. By default the node would use all cores of the machine.
             - name: STEAD_NODE_WORKER_THREADS
               valueFrom:
                 resourceFieldRef:
                   containerName: stead
                   resource: requests.cpu
+                  divisor: "1"
+            # The node derives its limits from this, also where it can't read its cgroup.
+            - name: STEAD_MEMORY_TOTAL
+              valueFrom:
+                resourceFieldRef:
+                  containerName: stead
+                  resource: limits.memory
                   divisor: "1"
           ports:
             - name: ingress
@@ -108,9 +128,9 @@ spec:
             httpGet:
               path: /healthz
               port: monitoring
-            periodSeconds: 2
+            periodSeconds: 1
             timeoutSeconds: 2
-            failureThreshold: 30
+            failureThreshold: 60
           # The process still responds. A lost quorum or a full disk passes, because a restart would
           # not help.
           livenessProbe:
@@ -126,7 +146,9 @@ spec:
             httpGet:
               path: /readyz?replicated
               port: monitoring
-            periodSeconds: 2
+            # A node that leaves reports that it isn't ready, and relies on the Service to drop it
+            # within seconds.
+            periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 3
           lifecycle:
@@ -157,8 +179,10 @@ spec:
         labels:
           app.kubernetes.io/name: stead
       spec:
+        # With ReadWriteOncePod, Kubernetes before 1.32 skips fsGroup, so that the node can't write
+        # (kubernetes/kubernetes#127170). The node locks its directory against a second process.
         accessModes:
-          - ReadWriteOncePod
+          - ReadWriteOnce
         resources:
           requests:
             storage: 20Gi

@@ -11,10 +11,18 @@ def run(cluster: Cluster) -> None:
     if cluster.options.helm:
         raise ScenarioError("the release has no chart; leave out --helm")
     cluster.start_machines(3, access_mode="ReadWriteOncePod")
-    cluster.create(lambda variant: installation.with_kustomize(variant, paths.inputs() / "released", "released"))
+    cluster.create(_install_release)
     if cluster.options.variant == "statefulset":
         kubectl("delete", cluster.workload, "--cascade=orphan")
     installation.with_kustomize(cluster.options.variant)
     kubectl("rollout", "status", cluster.workload)
     cluster.settle()
     kubectl("delete", "pod", "--all")
+
+
+def _install_release(variant: str) -> None:
+    manifests = paths.inputs() / "released"
+    # With its own limit, the release compiles no component.
+    settings = manifests / "common/settings.yaml"
+    settings.write_text(settings.read_text().replace("COMPILER_MAX: 768MiB", "COMPILER_MAX: 4GiB"))
+    installation.with_kustomize(variant, manifests, "released")
