@@ -25,6 +25,7 @@ pub mod query;
 mod reply;
 pub mod restore;
 pub mod rollback;
+pub mod sdk;
 pub mod snapshot;
 pub mod sql;
 pub mod status;

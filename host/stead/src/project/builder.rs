@@ -56,7 +56,7 @@ impl Builder<'_> {
             Language::Rust => return self.cargo().await,
             Language::Ts | Language::Js => {
                 self.install(
-                    "package.json",
+                    &["package.json", "vendor/stead-sdk/package.json"],
                     "node_modules",
                     "npm install --no-audit --no-fund --loglevel error",
                 )
@@ -65,7 +65,8 @@ impl Builder<'_> {
             }
             Language::Python => {
                 let install = "python3 -m venv .venv && .venv/bin/pip install -q --disable-pip-version-check -r requirements.txt";
-                self.install("requirements.txt", ".venv", install).await?;
+                let lists = ["requirements.txt", "vendor/stead-sdk/pyproject.toml"];
+                self.install(&lists, ".venv", install).await?;
                 self.run(&format!(".venv/bin/python -m stead.build entity {COMPONENT_FILE}"))
                     .await?;
             }
@@ -94,10 +95,19 @@ impl Builder<'_> {
         project.newest_component(Some(target)).or_else(|_| project.newest_component(None))
     }
 
-    /// Installs the packages that `list` names into `directory`, unless the list is the same as last time.
-    async fn install(&self, list: &str, directory: &str, command: &str) -> Result<(), CliError> {
-        let (list, installed) = (self.path(list), self.path(directory).join(".stead-installed"));
-        let wanted = std::fs::read(&list).map_err(|error| CliError::file("read", &list, &error))?;
+    /// Installs packages into `directory`, unless the files that list them are the same as last time.
+    async fn install(
+        &self,
+        [project_list, sdk_list]: &[&str; 2],
+        directory: &str,
+        command: &str,
+    ) -> Result<(), CliError> {
+        let (list, installed) =
+            (self.path(project_list), self.path(directory).join(".stead-installed"));
+        let mut wanted =
+            std::fs::read(&list).map_err(|error| CliError::file("read", &list, &error))?;
+        // `stead sdk update` can change the SDK's packages. A project need not have a copy of the SDK.
+        wanted.extend(std::fs::read(self.path(sdk_list)).unwrap_or_default());
         if std::fs::read(&installed).is_ok_and(|installed| installed == wanted) {
             return Ok(());
         }

@@ -5,7 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{Language, ProjectName, embedded};
+use super::{
+    Language, ProjectName, embedded,
+    sdk_record::{RECORD_FILE, SdkRecord},
+};
 use crate::error::CliError;
 
 /// A project that was created.
@@ -44,16 +47,6 @@ pub fn create_project(
     Ok(CreatedProject { files, sdk_files: sdk.len() })
 }
 
-/// The embedded files in a directory, with their paths in it.
-fn files_in(
-    files: &'static [(&str, &[u8])],
-    directory: &'static str,
-) -> impl Iterator<Item = (&'static str, &'static [u8])> {
-    files.iter().filter_map(move |(path, contents)| {
-        Some((path.strip_prefix(directory)?.strip_prefix('/')?, *contents))
-    })
-}
-
 fn project_files(name: &ProjectName, language: Language) -> Vec<File> {
     let fill = |text: &str| {
         text.replace("{{name}}", name.entity_type.as_str())
@@ -62,8 +55,7 @@ fn project_files(name: &ProjectName, language: Language) -> Vec<File> {
             .replace("{{sdk}}", language.sdk_directory())
             .replace("{{test}}", language.test_command())
     };
-    files_in(embedded::TEMPLATES, "common")
-        .chain(files_in(embedded::TEMPLATES, language.name()))
+    embedded::template(language)
         .map(|(path, contents)| {
             let path = match path.strip_suffix(".tmpl").unwrap_or(path) {
                 // Named without a dot in the template, where git would apply it.
@@ -80,8 +72,10 @@ fn project_files(name: &ProjectName, language: Language) -> Vec<File> {
 }
 
 fn sdk_files(language: Language) -> Vec<File> {
-    files_in(embedded::SDKS, language.base().name())
-        .map(|(path, contents)| (Path::new(language.sdk_directory()).join(path), contents.to_vec()))
+    embedded::sdk(language)
+        .map(|(path, contents)| (path, contents.to_vec()))
+        .chain([(RECORD_FILE, SdkRecord::current(language).to_bytes())])
+        .map(|(path, contents)| (Path::new(language.sdk_directory()).join(path), contents))
         .collect()
 }
 

@@ -7,3 +7,4 @@ mod deploy;
 mod fake_node;
 mod follow;
 mod help_and_config;
+mod sdk;
