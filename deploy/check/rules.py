@@ -58,8 +58,7 @@ def ports_are_those_listened_on(variant):
         wanted[name] = (int(port), "UDP" if name == "gossip" else "TCP")
         if host not in ("0.0.0.0", "[::]"):
             yield f"STEAD_{section}_LISTEN is {address}, which other pods and probes don't reach"
-        # The address between nodes follows the family of the advertised address.
-        elif host == "0.0.0.0" and section != "CLUSTER":
+        elif host == "0.0.0.0":
             yield f"STEAD_{section}_LISTEN is {address}, which nobody reaches in an IPv6 cluster"
     if variant.ports != wanted:
         yield f"the pod's ports are {variant.ports}, and the node listens on {wanted}"

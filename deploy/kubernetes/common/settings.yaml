@@ -17,8 +17,7 @@ data:
   # For the probes of the kubelet, and for Prometheus.
   STEAD_MONITORING_LISTEN: "[::]:8083"
   STEAD_CLUSTER_ENABLED: "true"
-  # The node accepts IPv6 here, too, if its pod has such an address.
-  STEAD_CLUSTER_LISTEN: 0.0.0.0:8082
+  STEAD_CLUSTER_LISTEN: "[::]:8082"
   # The headless Service, whose name resolves to all pods.
   STEAD_CLUSTER_SEEDS: stead-peers:8082
   # The number of nodes that create the cluster: the replicas at that time.

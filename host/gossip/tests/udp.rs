@@ -63,6 +63,29 @@ async fn cluster() -> [(Gossip, SocketAddr); 3] {
     nodes
 }
 
+/// A socket on `[::]` gets IPv4 datagrams from addresses such as `::ffff:127.0.0.1`.
+#[tokio::test]
+async fn dual_stack_node_sees_plain_ipv4_addresses() {
+    let Ok(socket) = Gossip::bind("[::]:0".parse().expect("an address")) else {
+        return eprintln!("skipped: this machine has no IPv6");
+    };
+    let address = SocketAddr::from(([127, 0, 0, 1], socket.local_addr().expect("bound").port()));
+    let (config, identity) = (Config::default(), identity(1, address, 1));
+    let options = GossipOptions { config, identity, cluster: None, socket, seed: 1, secret: None };
+    let dual_stack = Gossip::start(options).expect("started");
+    let (other, other_address) = start(2, None);
+    for (sender, from, receiver, to) in [
+        (&other, other_address, &dual_stack, address),
+        (&dual_stack, address, &other, other_address),
+    ] {
+        let (_, mut events) = receiver.subscribe();
+        sender.send_bootstrap(to, vec![1]).expect("queued");
+        let update = tokio::time::timeout(TIMEOUT, events.next()).await.expect("an event");
+        let Update::Event(event) = update.expect("running") else { panic!("lagged") };
+        assert_eq!(event.event, MembershipEvent::BootstrapMessage { from, body: [1].into() });
+    }
+}
+
 #[tokio::test]
 async fn failed_node_is_declared_down() {
     let [(one, _), (two, _), (three, address)] = cluster().await;

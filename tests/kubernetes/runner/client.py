@@ -24,7 +24,7 @@ CONNECT_TIMEOUT = 3.0
 RESPONSE_TIMEOUT = 12.0
 # After the end of the load, a caller repeats a request for this long.
 PATIENCE_SECONDS = 30.0
-LOGGED_FAILURES_MAX = 10
+LOGGED_FAILURES_MAX = 5
 
 
 @dataclass
@@ -37,6 +37,18 @@ class Tally:
     violations: list[str] = field(default_factory=list)
     # The longest time from the first attempt of a command to its acknowledgement.
     slowest_seconds: float = 0.0
+
+
+def is_answered(address: str, query: str) -> bool:
+    """Whether a node replies to a query, given as TYPE/ID/NAME."""
+    connection = http.client.HTTPConnection(address, PORT, timeout=RESPONSE_TIMEOUT)
+    try:
+        connection.request("GET", f"/entities/{query}")
+        return connection.getresponse().status == http.HTTPStatus.OK
+    except (OSError, http.client.HTTPException):
+        return False
+    finally:
+        connection.close()
 
 
 class Caller(threading.Thread):

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from . import installation, kubernetes, machines, paths
 from .admin import Admin
-from .client import Client
+from .client import Client, is_answered
 from .kubernetes import Json, Pod, kubectl, with_port
 from .steps import ScenarioError, log, wait_for
 from .watch import Watch
@@ -65,8 +65,13 @@ class Cluster:
         kubectl("exec", self.workload, "--", "stead", "cluster", "create")
         self.settle()
         self.admin.stead(self.pods()[0], "deploy", paths.inputs() / "recorder.wasm", "--type", "recorder")
+        self.wait_for_type("recorder/first/totals")
         self._client = Client(kubernetes.service_address("stead"))
         self.let_client_work()
+
+    def wait_for_type(self, query: str) -> None:
+        """`stead deploy` returns when one node has compiled the component. Waits until all pods answer a query."""
+        wait_for(query, lambda: [pod.name for pod in self.pods() if not is_answered(pod.address, query)])
 
     def pods(self) -> list[Pod]:
         """The pods that aren't terminating."""

@@ -2,7 +2,6 @@
 //!
 //! `STEAD_CLUSTER_ROUNDS` sets the number of faults and of rolling restarts for soaks.
 
-mod address_families;
 mod bootstrap;
 mod consumer_groups;
 mod disk_full;

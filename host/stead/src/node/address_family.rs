@@ -1,9 +1,8 @@
-//! Chooses between IPv4 and IPv6 for sockets that listen on all addresses, so that the same
-//! settings work in both kinds of network.
+//! Lets the address `[::]` work on every machine, so that the same settings fit IPv4 and IPv6 networks.
 
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
 };
 
 use rustix::io::Errno;
@@ -25,15 +24,6 @@ pub fn bind_with_fallback<Socket>(
     }
 }
 
-/// Widens `0.0.0.0` to `[::]` if other nodes are told to connect to an IPv6 address.
-pub fn covering(listen: SocketAddr, advertised: IpAddr) -> SocketAddr {
-    if listen.ip() == Ipv4Addr::UNSPECIFIED && advertised.is_ipv6() {
-        (Ipv6Addr::UNSPECIFIED, listen.port()).into()
-    } else {
-        listen
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -51,17 +41,5 @@ mod tests {
         check("[::]:8080", Errno::AFNOSUPPORT, Some("0.0.0.0:8080"));
         check("[::]:8080", Errno::ADDRINUSE, None);
         check("[::1]:8080", Errno::AFNOSUPPORT, None);
-    }
-
-    #[test]
-    fn only_a_wildcard_is_widened() {
-        fn check(listen: &str, advertised: &str, expected: &str) {
-            let listen = listen.parse().expect("an address");
-            let covering = covering(listen, advertised.parse().expect("an address"));
-            assert_eq!(covering.to_string(), expected);
-        }
-        check("0.0.0.0:8082", "fd00::1", "[::]:8082");
-        check("0.0.0.0:8082", "10.0.0.1", "0.0.0.0:8082");
-        check("127.0.0.1:8082", "fd00::1", "127.0.0.1:8082");
     }
 }

@@ -17,7 +17,10 @@ use stead_node::{
 };
 use stead_telemetry::ExporterOptions;
 
-use super::{address_family, describe_busy_port, memory_budget::MemoryBudget, worker_process};
+use super::{
+    address_family::bind_with_fallback, describe_busy_port, memory_budget::MemoryBudget,
+    worker_process,
+};
 use crate::{
     config::{Bootstrap, ByteSize, NodeConfig, duration},
     error::CliError,
@@ -129,12 +132,11 @@ pub fn cluster(
         }
         .hint("the port is needed for both TCP and UDP; is another node running?")
     };
-    let wanted = address_family::covering(section.listen, advertised(config, section.listen)?.ip());
-    let peers =
-        address_family::bind_with_fallback(wanted, TcpListener::bind).map_err(bind_error)?;
+    let peers = bind_with_fallback(section.listen, TcpListener::bind).map_err(bind_error)?;
     let listen = peers.local_addr().map_err(bind_error)?;
     let gossip = UdpSocket::bind(listen).map_err(bind_error)?;
-    let advertised = advertised(config, listen)?;
+    let advertised =
+        if section.advertise.is_empty() { listen } else { advertised(config, listen)? };
     if advertised.ip().is_unspecified() {
         return Err(CliError::failed(format!(
             "cluster.advertise: other nodes can't reach this node at {advertised}"
@@ -192,9 +194,6 @@ fn machine(name: &str) -> Result<Option<String>, CliError> {
 /// Parses `cluster.advertise`. Without a port, the port of `cluster.listen` is used.
 fn advertised(config: &NodeConfig, listen: SocketAddr) -> Result<SocketAddr, CliError> {
     let text = config.cluster.advertise.as_str();
-    if text.is_empty() {
-        return Ok(listen);
-    }
     let address = text
         .parse::<SocketAddr>()
         .or_else(|_| text.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, listen.port())));

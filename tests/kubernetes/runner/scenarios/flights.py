@@ -16,10 +16,11 @@ def run(cluster: Cluster) -> None:
     """check.py repeats no request, and compares the view with its own sums."""
     cluster.start_machines(3)
     cluster.create()
-    for sample in ("sensor", "incident"):
+    for sample, query in (("sensor", "summary"), ("incident", "status")):
         component = paths.inputs() / f"stead_sample_{sample}.wasm"
         manifest = paths.ROOT / f"samples/{sample}/entity.toml"
         cluster.admin.stead(cluster.pods()[0], "deploy", component, "--manifest", manifest)
+        cluster.wait_for_type(f"{sample}/first/{query}")
     with ThreadPoolExecutor(1) as background:
         check = background.submit(_check, cluster, _add_admin_service())
         rollouts = 0
