@@ -4,7 +4,7 @@
 # Installs what it needs besides Rust: two compilation targets, cargo-component (once; about three
 # minutes on two cores), Python packages that check deploy/, the compilers and clients of
 # tools.sh, the linters of lint.sh, and Debian packages for network namespaces. The latter need root, and
-# so do the tests of cut networks. STEAD_NO_NAMESPACES=1 skips them.
+# so do the tests of cut networks and on Kubernetes. STEAD_NO_NAMESPACES=1 skips them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
@@ -120,5 +120,8 @@ cargo test --workspace --doc --locked
 
 step "simulation and power loss"
 finish cpu-bound-tests 60
+
+step "kubernetes"
+STEAD_BINARY=${CARGO_TARGET_DIR:-target}/debug/stead bash tests/kubernetes/run.sh
 
 step "done"

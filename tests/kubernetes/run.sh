@@ -62,8 +62,8 @@ if wants flights; then
     bash tests/flights/download.sh "$INPUTS/flights"
 fi
 if wants upgrade; then
-    [ -n "${STEAD_RELEASED_BINARY:-}" ] || fail "upgrade needs STEAD_RELEASED_BINARY, the program of commit $RELEASE"
-    image "$STEAD_RELEASED_BINARY" stead:released
+    old=${STEAD_OLD_BINARY:-$(bash tests/released/program.sh "$RELEASE")}
+    image "$old" stead:released
     git archive --prefix released/ "$RELEASE:deploy/kubernetes" | tar -x -C "$INPUTS"
 fi
 
