@@ -27,6 +27,7 @@ FENCED = re.compile(r"^```.*?^```$", re.M | re.S)
 CODE = re.compile(r"`[^`]*`")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 PATH = re.compile(rf"(?<![\w./$<>{{}}-])((?:{'|'.join(SOURCE_DIRECTORIES)})/[\w./-]*)(?![\w./*{{<…-])")
+RECORDED = re.compile(r"/golden/|^tests/released/[0-9a-f]{7,}/")
 MONTH = "January|February|March|April|May|June|July|August|September|October|November|December"
 DATE = re.compile(rf"\b20\d\d-\d\d-\d\d\b|\b\d\d? (?:{MONTH})\b|\b(?:{MONTH}) \d|\b(?:[Ii]n|[Ss]ince) (?:{MONTH})\b")
 
@@ -103,9 +104,12 @@ def broken_links(repository):
 
 
 def missing_paths(repository):
-    """Pages may name any path, from the root or from a directory above them. Sources are checked for pages."""
+    """Pages may name any path, from the root or from a directory above them. Sources are checked for pages.
+
+    This file plants wrong paths, and recordings of a release keep its paths.
+    """
     for file, text in repository.files.items():
-        if file == "tests/docs.py":  # It plants wrong paths.
+        if file == "tests/docs.py" or (RECORDED.search(file) and file not in repository.pages):
             continue
         is_page = file in repository.pages
         bases = PurePosixPath(file).parents if is_page else ["."]
