@@ -101,7 +101,7 @@ pub enum DatabaseError {
     #[error("the database can't be used: {0}")]
     Damaged(String),
     /// The same events can be applied later.
-    #[error("the database can't be changed: {0}")]
+    #[error("the database can't be changed: {0}{advice}", advice = storage_advice(.0))]
     Storage(rusqlite::Error),
     /// Another writer has changed the database since it was opened. After a restart, the node's previous
     /// process may still commit a transaction. The database has to be opened again.
@@ -134,6 +134,11 @@ enum Applied {
     Until(usize),
     /// The transaction was rolled back because of one event, and has to be repeated.
     RolledBack,
+}
+
+fn storage_advice(error: &rusqlite::Error) -> &'static str {
+    let is_memory = error.sqlite_error_code() == Some(ErrorCode::OutOfMemory);
+    if is_memory { "; memory.views-max limits the memory of all views" } else { "" }
 }
 
 impl From<rusqlite::Error> for DatabaseError {

@@ -127,6 +127,14 @@ async fn small_compiler_limit_is_named_in_the_refusal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn small_guest_limit_is_named_in_the_refusal() {
+    let fixture = Fixture::new();
+    let node = fixture.start(&[("STEAD_MEMORY_GUESTS_MAX", "64KiB")]).await;
+    let refused = node.upload(std::fs::read(guest("recorder")).expect("a component")).await;
+    assert_detail(&refused.json(), "memory.guests-max");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn small_view_limit_is_named_in_the_refusal() {
     let fixture = Fixture::new();
     let node = fixture.start(&[SMALL]).await;
@@ -137,6 +145,14 @@ async fn small_view_limit_is_named_in_the_refusal() {
     let sql = format!("{table} select length(max({})) as a from t", values.join(", "));
     let refused = stead(&node, &["sql", "notes", &sql]).await;
     assert!(refused.stderr.contains("raise memory.views-max"), "{refused:?}");
+
+    // The same for an event, in the node's own process. The file's check has no event, so it passes.
+    let values: Vec<_> =
+        (0..30).map(|nth| format!("zeroblob(1000000) || :text || {nth}")).collect();
+    let large = NOTES.replace("(:text)", &format!("(length(max({})))", values.join(", ")));
+    node.deploy_view("large", &large).await;
+    let is_named = async || node.admin_get("/views").await.text().contains("memory.views-max");
+    node.wait_until("the view's status names the limit", is_named).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
