@@ -8,6 +8,7 @@ for program in go npm python3 micromamba; do
     command -v $program >/dev/null || { echo "$program is missing; README.md lists what the tests need" >&2; exit 1; }
 done
 packages=(make openssl clang-19 lld-19 wasi-libc libclang-rt-19-dev-wasm32 libc++-19-dev-wasm32 libc++abi-19-dev-wasm32)
+packages+=(libfaketime xz-utils) # For the data that releases have written.
 if [ -z "${WASM_CLANG:-}" ] && ! dpkg --status "${packages[@]}" >/dev/null 2>&1; then
     apt-get update -qq
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}"

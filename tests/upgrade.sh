@@ -1,16 +1,20 @@
 #!/usr/bin/env bash
-# Upgrades a cluster under load from an earlier revision to the working tree.
+# Upgrades a cluster under load from a released program to the working tree. Then runs Python components that are built
+# with the released SDK: they are too large to commit.
 #
-#     bash tests/upgrade.sh [REVISION]    # by default, the commit before the last change of the format level
+#     bash tests/upgrade.sh [REVISION]    # by default, the latest release
+#
+# STEAD_OLD_BINARY names the revision's program, if it is built already.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-revision=$(git rev-parse "${1:-$(git log -1 --format=%H -G'const LATEST' -- host/model/src/format_level.rs)^}")
-export STEAD_OLD_BINARY=$PWD/target/upgrade/stead-$revision
-if [ ! -x "$STEAD_OLD_BINARY" ]; then
-    rm -rf target/upgrade/source
-    mkdir -p target/upgrade/source
-    git archive "$revision" | tar --extract --touch --directory target/upgrade/source
-    (cd target/upgrade/source && cargo build --locked --package stead --target-dir ..)
-    cp target/upgrade/debug/stead "$STEAD_OLD_BINARY"
+revision=${1:-a7bd353}
+STEAD_OLD_BINARY=$(realpath "${STEAD_OLD_BINARY:-$(bash tests/released/program.sh "$revision")}")
+STEAD_OLD_LEVEL=$(git show "$revision:host/model/src/format_level.rs" | grep -oP '= Self\(\K\d+' | sort -n | tail -n 1)
+export STEAD_OLD_BINARY STEAD_OLD_LEVEL STEAD_OLD_COMPONENTS=$PWD/target/upgrade/components-$revision
+run() { cargo test --workspace --test nodes --test cli --locked --quiet -- --nocapture "$@"; }
+
+run operations::upgrade::
+if [ ! -f "$STEAD_OLD_COMPONENTS/saga-python.wasm" ]; then
+    bash tests/released/components.sh "$revision" "$STEAD_OLD_BINARY" "$STEAD_OLD_COMPONENTS" python
 fi
-cargo test --workspace --tests --locked --quiet -- --nocapture operations::upgrade::
+run --ignored released::components::

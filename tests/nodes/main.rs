@@ -5,4 +5,5 @@ mod chaos;
 mod cluster;
 mod network;
 mod operations;
+mod released;
 mod single_node;

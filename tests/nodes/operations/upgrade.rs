@@ -1,9 +1,10 @@
-//! A rolling upgrade under load. `tests/upgrade.sh` begins with an earlier program. Without that script, the present program
+//! A rolling upgrade under load. `tests/upgrade.sh` begins with the released program. Without that script, the present program
 //! begins with the first format level.
 
 use serde_json::json;
+use stead_api::ClusterStatus;
 use stead_model::FormatLevel;
-use stead_tests::{cli::stead, cluster::Cluster, node::binary, recorder};
+use stead_tests::{cli::stead, cluster::Cluster, environment, node::binary, recorder};
 
 use super::rollout::restart_under_load;
 use crate::single_node::fixture::{FEW_PARTITIONS, Fixture};
@@ -17,7 +18,12 @@ async fn level_rises_after_the_last_node_and_no_request_fails() {
     };
     let mut cluster = Cluster::start(fixture.path(), 3, &[FEW_PARTITIONS, (setting, &old)]).await;
     recorder::deploy(cluster.node(0), json!({})).await;
-    let old_level = cluster.status(0).await.format_level;
+    // A new cluster begins at the first level, and rises to the old program's.
+    let old_level = u16::try_from(environment::number("STEAD_OLD_LEVEL", 1)).expect("a level");
+    for index in 0..3 {
+        let has_old_level = |status: &ClusterStatus| status.format_level == old_level;
+        cluster.wait_until(index, "the cluster has the old level", has_old_level).await;
+    }
     // One node is rolled back in between.
     for (index, version) in [(0, &new), (0, &old), (1, &new), (2, &new), (0, &new)] {
         assert_eq!(cluster.status(index).await.format_level, old_level);
