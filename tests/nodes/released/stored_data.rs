@@ -53,11 +53,12 @@ async fn check_cluster(name: &str) {
             std::fs::rename(stored, cluster.data(index)).expect("the data of a node");
         }
         cluster.start_together(&NODES).await;
-        replay(cluster.node(0), None, data.steps("cluster")).await;
         // Each node has its own copy of the types and views.
         for node in cluster.running() {
             replay(node, None, data.steps("stored")).await;
         }
+        // The metrics of requests exist only after the first requests.
+        replay(cluster.node(0), None, data.steps("cluster")).await;
         let is_latest =
             |status: &stead_api::ClusterStatus| status.format_level == FormatLevel::LATEST.0;
         cluster.wait_until(0, "the format level rises", is_latest).await;
