@@ -159,7 +159,7 @@ if wants image; then make_image; fi
 if wants sdks; then make_sdks; fi
 
 for file in "$results"/*; do
-    mv "$file" "$output"
+    install -m 644 "$file" "$output"
     echo "$output/${file##*/}"
 done
 # The sums include the packages of earlier runs, which may be for other platforms.

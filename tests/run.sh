@@ -121,6 +121,11 @@ cargo test --workspace --doc --locked
 step "simulation and power loss"
 finish cpu-bound-tests 60
 
+step "packages"
+if [ "${STEAD_NO_NAMESPACES:-0}" != 1 ]; then
+    STEAD_BINARY=${CARGO_TARGET_DIR:-target}/debug/stead bash tests/packages.sh
+fi
+
 step "kubernetes"
 STEAD_BINARY=${CARGO_TARGET_DIR:-target}/debug/stead bash tests/kubernetes/run.sh
 

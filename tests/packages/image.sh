@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# A node runs in the image's files, with the image's settings and a read-only root.
+# shellcheck source=tests/packages/common.sh
+source "$(dirname "$0")/common.sh"
+hide_checkout
+
+mkdir layout root
+tar --extract --file "$packages"/stead-*-linux-"$architecture".oci.tar --directory layout
+for blob in layout/blobs/sha256/*; do echo "${blob##*/}  $blob"; done | sha256sum --check --strict
+
+# `blob FILE FILTER` prints the path of the blob that a descriptor in a JSON file names.
+blob() { jq --raw-output "\"layout/blobs/\" + ($2.digest | sub(\":\"; \"/\"))" "$1"; }
+manifest=$(blob layout/index.json '.manifests[0]')
+config=$(blob "$manifest" .config)
+layer=$(blob "$manifest" '.layers[0]')
+# Docker's manifest names the same blobs.
+[ "$(jq --raw-output '.[0] | "layout/\(.Config) layout/\(.Layers[0])"' layout/manifest.json)" = "$config $layer" ]
+[ "$(jq --raw-output '.rootfs.diff_ids[0]' "$config")" = "sha256:$(gunzip <"$layer" | sha256sum | cut -d' ' -f1)" ]
+
+# What a container runtime does.
+tar --extract --file "$layer" --directory root --numeric-owner
+mkdir root/proc root/dev
+touch root/dev/{null,urandom}
+mount --bind root root
+mount --bind root/data root/data
+mount -t proc proc root/proc
+for device in null urandom; do mount --bind "/dev/$device" "root/dev/$device"; done
+mount -o remount,bind,ro root
+
+use_image() {
+    local user
+    user=$(jq --raw-output .config.User "$config")
+    [ "$user" = 65532:65532 ]
+    mapfile -t variables < <(jq --raw-output '.config.Env[]' "$config")
+    mapfile -t command < <(jq --raw-output '.config | .Entrypoint[], .Cmd[]' "$config")
+    env --ignore-environment "${variables[@]}" "$(command -v unshare)" --root root \
+        --wd "$(jq --raw-output .config.WorkingDir "$config")" --setuid "${user%:*}" --setgid "${user#*:}" "${command[@]}" &
+    node=$!
+    wait_for_node
+    first_steps
+    # The ingress listens on all addresses.
+    [ "$(curl --fail --silent 127.0.0.2:8080/entities/counter/a/value)" = 5 ]
+    stop_node
+}
+export config
+PATH=$PWD/root/usr/local/bin:$PATH
+without_network use_image
