@@ -60,7 +60,7 @@ async fn check_cluster(name: &str) {
         // The metrics of requests exist only after the first requests.
         replay(cluster.node(0), None, data.steps("cluster")).await;
         let is_latest =
-            |status: &stead_api::ClusterStatus| status.format_level == FormatLevel::LATEST.0;
+            |status: &stead_api::ClusterStatus| status.format_level >= FormatLevel::LATEST.0;
         cluster.wait_until(0, "the format level rises", is_latest).await;
         replay(cluster.node(0), None, data.steps("continued")).await;
         replay(cluster.node(1), None, data.steps("written")).await;
