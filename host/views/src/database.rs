@@ -170,6 +170,9 @@ impl ViewDatabase {
         connection.pragma_update(None, "journal_mode", "wal")?;
         // A loss of power can undo the last transactions. Their events are then applied again.
         connection.pragma_update(None, "synchronous", "normal")?;
+        // On macOS, a plain fsync doesn't order writes, so a loss of power could damage the file.
+        #[cfg(target_os = "macos")]
+        connection.pragma_update(None, "checkpoint_fullfsync", true)?;
         // Events of different entities have no common order, so a row may refer to one that comes later.
         connection.pragma_update(None, "foreign_keys", false)?;
         let time_limit = TimeLimit::install(&mut connection, Arc::clone(&is_stopped))?;
