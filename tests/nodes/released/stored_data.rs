@@ -6,6 +6,7 @@ use stead_model::FormatLevel;
 use stead_tests::{
     cli,
     cluster::Cluster,
+    cluster_status::own_node,
     node::{Node, binary},
 };
 
@@ -53,9 +54,11 @@ async fn check_cluster(name: &str) {
             std::fs::rename(stored, cluster.data(index)).expect("the data of a node");
         }
         cluster.start_together(&NODES).await;
-        // Each node has its own copy of the types and views.
-        for node in cluster.running() {
-            replay(node, None, data.steps("stored")).await;
+        // Each node has its own copy of the types and views. The feeds of a drained node end before the latest events.
+        for index in NODES {
+            if !own_node(&cluster.status(index).await).draining {
+                replay(cluster.node(index), None, data.steps("stored")).await;
+            }
         }
         // The metrics of requests exist only after the first requests.
         replay(cluster.node(0), None, data.steps("cluster")).await;
