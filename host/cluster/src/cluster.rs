@@ -81,7 +81,7 @@ pub(crate) struct Member {
     pub state: Arc<MembershipState>,
     pub faults: NetworkFaults,
     pub initial_replication: InitialReplication,
-    own_drain: OwnDrain,
+    pub own_drain: OwnDrain,
     /// Whether the data directory belonged to a cluster when the node started.
     was_member: bool,
     gossip: Gossip,
@@ -301,12 +301,21 @@ impl Cluster {
         {
             return Ok(());
         }
-        if !core.decisions.current().draining.contains(&core.rpc().own_id())
+        let is_draining = || core.decisions.current().draining.contains(&core.rpc().own_id());
+        if !is_draining()
             && let Err(error) = member.own_drain.mark()
         {
             tracing::warn!(%error, "if this node restarts, `stead node drain --undo` may be needed");
         }
-        hand_over(core).await
+        let result = hand_over(core).await;
+        // If this node returns, it needs replicas like a new one.
+        if is_draining()
+            && member.own_drain.is_marked()
+            && let Err(error) = member.initial_replication.mark_pending()
+        {
+            tracing::warn!(%error, "if this node restarts, it will be ready before it has replicas");
+        }
+        result
     }
 
     /// Tells leaving nodes when this node has become ready for callers.

@@ -398,6 +398,10 @@ impl Service for Cluster {
             if !member.initial_replication.is_pending() {
                 return false;
             }
+            if member.own_drain.is_marked() {
+                // Placement gives the node no replicas yet.
+                return true;
+            }
             let (core, status) = (&self.0.core, self.cluster_status().await);
             let (deployed, copies) = (core.deployed_views.current().views, self.views());
             let copy = |name: &ViewName| copies.iter().find(|copy| copy.name == *name);

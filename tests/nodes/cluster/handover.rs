@@ -142,10 +142,11 @@ async fn groups_shrink_without_a_replacement_and_grow_again() {
     assert!(status.partitions.iter().all(|partition| partition.voters.len() == 2), "{status:?}");
     // A container that restarts in its pod has its disk, and must not stay drained.
     cluster.restart(2).await;
-    let has_three = |status: &ClusterStatus| {
-        status.partitions.iter().all(|partition| partition.voters.len() == 3)
-    };
-    cluster.wait_until(0, "the node has replicas again", has_three).await;
+    let node = cluster.node(2);
+    let is_ready = async || node.admin_get("/readyz?replicated").await.status == 200;
+    node.wait_until("the node is ready", is_ready).await;
+    let status = cluster.status(2).await;
+    assert!(status.partitions.iter().all(|partition| partition.voters.len() == 3), "{status:?}");
     check_load(load, cluster.node(2)).await;
 }
 
@@ -166,6 +167,19 @@ async fn node_with_a_disk_waits_for_the_one_that_is_down() {
     cluster.restart(2).await;
     wait_exits(second);
     check_load(load, cluster.node(2)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_with_disks_keeps_all_voters_when_it_stops() {
+    let fixture = Fixture::new();
+    let mut cluster = start(&fixture, 3, "as-needed", "8s").await;
+    for mut node in terminate(&mut cluster, &[0, 1, 2]) {
+        node.wait_exit();
+        assert!(!node.log_text().contains("a node is being drained"), "{}", node.log_tail());
+    }
+    cluster.start_together(&[0, 1]).await;
+    let status = cluster.wait_until(0, "two disks suffice", |status| status.leaderless == 0).await;
+    assert!(status.partitions.iter().all(|partition| partition.voters.len() == 3), "{status:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

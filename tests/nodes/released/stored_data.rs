@@ -54,7 +54,8 @@ async fn check_cluster(name: &str) {
             std::fs::rename(stored, cluster.data(index)).expect("the data of a node");
         }
         cluster.start_together(&NODES).await;
-        // Each node has its own copy of the types and views. The feeds of a drained node end before the latest events.
+        // Each node has its own copy of the types and views. A drained node pages its feeds differently: the first page
+        // ends where its former replica ends.
         for index in NODES {
             if !own_node(&cluster.status(index).await).draining {
                 replay(cluster.node(index), None, data.steps("stored")).await;

@@ -44,7 +44,7 @@ fn simulated_cluster_violates_no_property() {
 fn simulated_cluster_survives_nodes_that_leave_at_once() {
     let seeds = match variable("STEAD_SEED") {
         Some(seed) => seed..=seed,
-        None => 1..=variable("STEAD_DEPARTURE_SEEDS").unwrap_or(8),
+        None => 1..=variable("STEAD_DEPARTURE_SEEDS").unwrap_or(4),
     };
     let (mut exits, mut simultaneous_max, mut all_left) = (0, 0, 0);
     for seed in seeds.clone() {

@@ -133,8 +133,10 @@ impl<G: ActorGuests> Departure<'_, G> {
     /// when all nodes leave, each new node releases one of them.
     async fn request_drain(&mut self, seen: &Observation) {
         let (elapsed, patience) = (self.started.elapsed(), self.options.patience());
-        // The node that a quorum lacks is probably restarting.
-        let waits_for_return = self.options.mode == HandoverMode::AsNeeded && elapsed < patience;
+        // The node that a quorum lacks is probably restarting. And if the whole cluster stops, each disk
+        // must keep its replicas: otherwise the cluster could only start with the disk of the last node.
+        let waits_for_return = self.options.mode == HandoverMode::AsNeeded
+            && (elapsed < patience || !seen.has_staying_node());
         if seen.is_draining() || waits_for_return {
             return;
         }

@@ -107,16 +107,18 @@ impl Observation {
     /// each exit may make room for a new node. If no node stays, only one goes: the others keep the data
     /// for the nodes to come.
     pub fn is_next_to_shrink(&self, replicas: usize) -> bool {
-        let undrained = |phase: Phase| {
-            self.others()
-                .filter(move |(node, health)| {
-                    health.phase() == phase && !self.draining.contains(node)
-                })
-                .map(|(node, _)| *node)
-        };
-        undrained(Phase::Leaving).all(|node| node > self.own_id)
-            && (undrained(Phase::Staying).next().is_some()
-                || undrained(Phase::Leaving).count() + 1 >= replicas)
+        self.undrained(Phase::Leaving).all(|node| node > self.own_id)
+            && (self.has_staying_node() || self.undrained(Phase::Leaving).count() + 1 >= replicas)
+    }
+
+    /// Whether some other node stays, and takes replicas.
+    pub fn has_staying_node(&self) -> bool {
+        self.undrained(Phase::Staying).next().is_some()
+    }
+
+    fn undrained(&self, phase: Phase) -> impl Iterator<Item = NodeId> {
+        let in_phase = self.others().filter(move |(_, health)| health.phase() == phase);
+        in_phase.map(|(node, _)| *node).filter(|node| !self.draining.contains(node))
     }
 
     /// The nodes that respond, and whether each is draining.

@@ -27,10 +27,14 @@ impl OwnDrain {
         std::fs::write(&self.marker, "")
     }
 
+    pub fn is_marked(&self) -> bool {
+        self.marker.exists()
+    }
+
     /// Cancels the drain of an earlier process. Returns when that is done, or this process leaves, too.
     pub async fn cancel<G: ActorGuests>(&self, core: &Core<G>) {
         let is_staying = || core.details.phase() == Phase::Staying;
-        while self.marker.exists() && is_staying() {
+        while self.is_marked() && is_staying() {
             if core.cancel_drain(core.rpc().own_id()).await.is_ok() && is_staying() {
                 if let Err(error) = std::fs::remove_file(&self.marker) {
                     tracing::warn!(%error, path = ?self.marker, "a file could not be removed");

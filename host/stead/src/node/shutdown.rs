@@ -36,7 +36,9 @@ impl Shutdown {
             );
             on_signal.request();
             let name = next_signal(&mut terminate, &mut interrupt).await;
-            tracing::warn!("exiting at once on {name}; acknowledged commands are safe");
+            tracing::warn!(
+                "exiting at once on {name}; acknowledged commands are safe if the data directory is kept"
+            );
             std::process::exit(FORCED_EXIT_CODE);
         });
         Ok(shutdown)

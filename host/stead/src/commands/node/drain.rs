@@ -22,8 +22,8 @@ const STATUS_FAILURES_MAX: u32 = 40;
 /// Move everything from a node to other nodes, so that it can be removed.
 ///
 /// The node first transfers its leaderships. A replica is removed only after another node
-/// has it. No request fails. The cluster remembers the drain, also if the node restarts,
-/// until --undo or until the node is removed.
+/// has it. No request fails. The drain lasts until --undo, or until the node has stopped
+/// without replicas. If it starts again after that, it gets replicas again.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Start of the node's id, one of its addresses, or its number in `stead up`

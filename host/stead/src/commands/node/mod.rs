@@ -13,7 +13,8 @@ use crate::{
 /// Run a node until SIGTERM or SIGINT.
 ///
 /// The node then transfers its leaderships, finishes accepted requests and closes its
-/// stores. A second signal ends it at once.
+/// stores. With the setting cluster.handover, it first stays until the cluster can do without
+/// it. A second signal ends it at once.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct Args {
