@@ -155,7 +155,11 @@ async fn node_with_a_disk_waits_for_the_one_that_is_down() {
     let fixture = Fixture::new();
     let mut cluster = start(&fixture, 3, "as-needed", "5m").await;
     let load = start_load(&Servers::new(vec![cluster.node(0).ingress]));
-    cluster.stop(2);
+    let first = terminate(&mut cluster, &[2]);
+    let has_withdrawn = async || first[0].admin_get("/readyz").await.status == 503;
+    first[0].wait_until("the node fails its readiness check", has_withdrawn).await;
+    assert_eq!(first[0].get("/entities/recorder/0/totals").await.status, 200, "it still serves");
+    wait_exits(first);
     let status = cluster.status(0).await;
     assert!(status.partitions.iter().all(|partition| partition.voters.len() == 3), "{status:?}");
     let mut second = terminate(&mut cluster, &[1]);

@@ -77,17 +77,16 @@ impl<G: ActorGuests> Departure<'_, G> {
             if self.options.mode == HandoverMode::AsNeeded && seen.is_alone() {
                 return;
             }
-            if !self.may_exit(&seen).await {
-                details.set_phase(Phase::Leaving);
-            } else if details.phase() != Phase::Exiting {
+            match self.advance(&seen).await {
+                None => details.set_phase(Phase::Leaving),
                 // Claim first, then look again. Of two nodes that count on each other, at least one sees
                 // the claim of the other.
-                details.set_phase(Phase::Exiting);
-                continue;
-            } else if seen.verdict(&self.options) == Verdict::Exit
-                || details.withdraw() >= self.options.propagation_time()
-            {
-                return;
+                Some(_) if details.phase() != Phase::Exiting => {
+                    details.set_phase(Phase::Exiting);
+                    continue;
+                }
+                Some(withdrawal) if details.withdraw() >= withdrawal => return,
+                Some(_) => {}
             }
             if Instant::now() >= next_log {
                 next_log = Instant::now() + LOG_INTERVAL;
@@ -110,21 +109,21 @@ impl<G: ActorGuests> Departure<'_, G> {
         seen
     }
 
-    /// Takes the next step towards the exit. Returns whether none is left.
-    async fn may_exit(&mut self, seen: &Observation) -> bool {
+    /// Takes the next step towards the exit. If none is left, returns for how long the node must withdraw.
+    async fn advance(&mut self, seen: &Observation) -> Option<Duration> {
         match seen.verdict(&self.options) {
             Verdict::NeededByGroups(groups) => {
                 self.reason = format!("{groups} partitions still need this node");
                 self.request_drain(seen).await;
-                false
+                None
             }
             Verdict::NeededByCallers => {
                 self.reason = "no other node is ready for callers".into();
-                false
+                None
             }
-            Verdict::ExitAfterWithdrawal | Verdict::Exit => {
+            Verdict::ExitAfter(withdrawal) => {
                 self.reason = "load balancers may still send requests to this node".into();
-                !seen.is_draining() || self.copy_components(seen).await
+                (!seen.is_draining() || self.copy_components(seen).await).then_some(withdrawal)
             }
         }
     }

@@ -34,11 +34,8 @@ pub enum Verdict {
     NeededByGroups(usize),
     /// No other node is ready for callers.
     NeededByCallers,
-    /// Only other leaving nodes are ready for callers. Load balancers still send requests to leaving
-    /// nodes then, so this node must fail its readiness check before it exits.
-    ExitAfterWithdrawal,
-    /// The node may exit now.
-    Exit,
+    /// The node may exit when it has failed its readiness check for this long.
+    ExitAfter(Duration),
 }
 
 impl Observation {
@@ -85,10 +82,12 @@ impl Observation {
                     && ready_ms.is_some_and(|ms| Duration::from_millis(ms) >= time)
             })
         };
+        // If no staying node is ready, load balancers send requests to leaving nodes. A node that seems to stay
+        // may be terminating, too, and have no signal yet. So even then this node withdraws first.
         if has_ready(Phase::Staying, propagation_time) {
-            Verdict::Exit
+            Verdict::ExitAfter(propagation_time * 3 / 5)
         } else if has_ready(Phase::Leaving, Duration::ZERO) {
-            Verdict::ExitAfterWithdrawal
+            Verdict::ExitAfter(propagation_time)
         } else {
             Verdict::NeededByCallers
         }
@@ -139,6 +138,7 @@ mod tests {
     use super::*;
     use crate::operations::node_details::NodeDetails;
 
+    const EXIT: Verdict = Verdict::ExitAfter(Duration::from_secs(6));
     const STAYING: (Phase, Option<u64>) = (Phase::Staying, Some(60_000));
     const JUST_READY: (Phase, Option<u64>) = (Phase::Staying, Some(500));
     const LEAVING: (Phase, Option<u64>) = (Phase::Leaving, Some(60_000));
@@ -187,7 +187,7 @@ mod tests {
             assert_eq!(verdict(HandoverMode::Replicas, &observation), expected);
         };
         let needed = Verdict::NeededByGroups(1);
-        check(|_| (), Verdict::Exit);
+        check(|_| (), EXIT);
         check(|seen| _ = first_group(seen).voters.insert(NodeId(1)), needed);
         check(|seen| _ = first_group(seen).learners.insert(NodeId(1)), needed);
         check(|seen| first_group(seen).membership_index = LogIndex(501), needed);
@@ -209,8 +209,8 @@ mod tests {
     fn node_with_a_disk_stays_while_a_quorum_needs_it() {
         let check =
             |others: &[_]| verdict(HandoverMode::AsNeeded, &observation(others, &[1, 2, 3]));
-        assert_eq!(check(&[STAYING, STAYING]), Verdict::Exit);
-        assert_eq!(check(&[STAYING, LEAVING]), Verdict::Exit);
+        assert_eq!(check(&[STAYING, STAYING]), EXIT);
+        assert_eq!(check(&[STAYING, LEAVING]), EXIT);
         assert_eq!(check(&[STAYING, EXITING]), Verdict::NeededByGroups(2));
         assert_eq!(check(&[STAYING]), Verdict::NeededByGroups(2));
         let mut lagging = observation(&[STAYING; 2], &[1, 2, 3]);
@@ -223,8 +223,8 @@ mod tests {
         let check = |others: &[_]| verdict(HandoverMode::Replicas, &observation(others, &[2]));
         assert_eq!(check(&[JUST_READY, EXITING]), Verdict::NeededByCallers);
         assert_eq!(check(&[(Phase::Staying, None)]), Verdict::NeededByCallers);
-        assert_eq!(check(&[JUST_READY, LEAVING]), Verdict::ExitAfterWithdrawal);
-        assert_eq!(check(&[STAYING, LEAVING]), Verdict::Exit);
+        assert_eq!(check(&[JUST_READY, LEAVING]), Verdict::ExitAfter(Duration::from_secs(10)));
+        assert_eq!(check(&[STAYING, LEAVING]), EXIT);
     }
 
     #[test]
