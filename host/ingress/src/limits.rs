@@ -17,6 +17,9 @@ pub struct ConnectionLimits {
     /// The most connections at the same time. Any more get `503` and are closed. An HTTP/2
     /// connection counts as eight, and is closed without a response if there are too many.
     pub connections_max: usize,
+    /// The most connections beyond the limit that get their `503` at the same time. Others are just
+    /// closed.
+    pub refusals_max: usize,
     /// How long a request's head may take from its first byte, in milliseconds. It is checked
     /// periodically, so the connection may stay open for one and a half times this.
     pub head_ms_max: u64,
@@ -43,6 +46,7 @@ impl Default for ConnectionLimits {
     fn default() -> Self {
         Self {
             connections_max: 16_384,
+            refusals_max: 128,
             head_ms_max: 10_000,
             http2_heads_bytes_max: 512 << 20,
             head_bytes_max: 16 << 10,
@@ -56,14 +60,14 @@ impl Default for ConnectionLimits {
 }
 
 impl ConnectionLimits {
-    /// Lowers the number of connections to what fits into the process's limit on open files. An
-    /// eighth of that limit, at least 64, stays free for the rest of the process: without free
-    /// files the node could not open its stores.
+    /// Lowers the limits so that the server has at most this many sockets: connections, refusals,
+    /// and the one that it has just accepted.
     #[must_use]
     pub fn within_open_files(mut self, open_files_max: u64) -> Self {
-        let available = open_files_max.saturating_sub((open_files_max / 8).max(64));
-        let connections_max = usize::try_from(available).unwrap_or(usize::MAX).max(1);
-        self.connections_max = self.connections_max.min(connections_max);
+        let sockets = usize::try_from(open_files_max).unwrap_or(usize::MAX);
+        self.refusals_max = self.refusals_max.min(sockets / 8).max(1);
+        let available = sockets.saturating_sub(self.refusals_max + 1).max(1);
+        self.connections_max = self.connections_max.min(available);
         self
     }
 
@@ -207,9 +211,9 @@ mod tests {
         let connections_max =
             |files| ConnectionLimits::default().within_open_files(files).connections_max;
         assert_eq!(connections_max(1_000_000), 16_384);
-        assert_eq!(connections_max(1_024), 896);
-        assert_eq!(connections_max(256), 192);
-        assert_eq!(connections_max(10), 1, "at least one");
+        assert_eq!(connections_max(1_024), 895);
+        assert_eq!(connections_max(256), 223);
+        assert_eq!(connections_max(2), 1, "at least one");
     }
 
     #[test]

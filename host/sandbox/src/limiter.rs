@@ -104,7 +104,7 @@ impl Limiter {
             Denial::Budget { has, requested } => SandboxFault::Host(format!(
                 "the node's memory for entity code is used up: the instance has {has} bytes and \
                  requested {requested} more; the limit of all instances together is {} \
-                 (memory.guests-max)",
+                 bytes (memory.guests-max)",
                 self.budget.bytes_max()
             )),
             Denial::System { has, reason } => SandboxFault::Host(format!(

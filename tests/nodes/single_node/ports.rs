@@ -97,6 +97,14 @@ async fn chosen_port_that_is_busy_names_its_holder() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn one_port_for_two_listeners_is_explained() {
+    let (fixture, address) = (Fixture::new(), free_port().to_string());
+    let arguments = ["node", "--ingress-listen", &address, "--admin-listen", &address];
+    let output = cli::run(stead(fixture.path(), &arguments)).await;
+    assert!(output.stderr.contains("is set for two listeners"), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn dev_takes_a_port_or_avoids_a_busy_default() {
     let (fixture, port) = (Fixture::new(), free_ports());
     let text = port.to_string();

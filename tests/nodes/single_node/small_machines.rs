@@ -7,6 +7,7 @@ use stead_guest_builder::{guest, root};
 use stead_model::topic;
 use stead_tests::{
     cli::{self, stead},
+    client::Client,
     node::{Node, binary, free_port},
     recorder,
 };
@@ -114,7 +115,19 @@ async fn node_serves_with_one_core_and_256_open_files() {
     std::fs::set_permissions(&wrapper, std::fs::Permissions::from_mode(0o700)).expect("a file");
     let node = start(&fixture, &[SMALL, ("STEAD_BINARY", wrapper.to_str().expect("a text"))]).await;
     assert_serves_entity_and_view(&node).await;
-    assert!(node.log_text().contains("the limit of open files is low"), "{}", node.log_tail());
+    assert!(node.log_text().contains("because of the limit of open files"), "{}", node.log_tail());
+
+    // More idle connections than files leave the node enough to refuse them, and to do its own work.
+    let connect = |_| std::net::TcpStream::connect(node.ingress).expect("a connection");
+    let _idle: Vec<_> = (0..300).map(connect).collect();
+    let is_refused = async || {
+        let response = Client::default().get(node.ingress, "/views/notes/all").await;
+        response.is_ok_and(|response| response.status == 503)
+    };
+    node.wait_until("a further connection gets 503", is_refused).await;
+    let health = Client::default().get(node.admin, "/healthz").await;
+    assert_eq!(health.expect("a response").status, 200);
+    assert!(!node.log_text().contains("accepting a connection failed"), "{}", node.log_tail());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -162,6 +175,19 @@ async fn limits_beyond_the_nodes_memory_give_a_warning() {
     let log = node.log_text();
     let warning = log.lines().find(|line| line.contains("has 512MiB of memory, but may need"));
     assert!(warning.is_some_and(|line| line.contains("memory.guests-max=1GiB")), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn total_that_is_too_small_for_the_nodes_is_refused() {
+    let fixture = Fixture::new();
+    for arguments in [&["up"][..], &["node", "--set", "memory.nodes=3"]] {
+        let mut command = Command::new(binary());
+        command.args(arguments).args(["--set", "memory.total=512MiB"]).current_dir(fixture.path());
+        let output = cli::run(command).await;
+        assert_eq!(output.exit, 2, "{output:?}");
+        assert!(output.stderr.contains("memory.total=512MiB is too little for 3"), "{output:?}");
+    }
+    assert!(!fixture.path().join(".stead-up").exists(), "a cluster with fewer nodes can follow");
 }
 
 /// The same component stands in for the build of each language.

@@ -105,7 +105,7 @@ pub(crate) async fn serve<H: Handler>(
     let connections_max = limits.connections_max.clamp(1, 1 << 24);
     let slots = Arc::new(Semaphore::new(connections_max));
     let head_budget = HeadBudget::new(limits.http2_heads_bytes_max);
-    let refuser = ConnectionRefuser::new(limits.linger());
+    let refuser = ConnectionRefuser::new(limits.refusals_max, limits.linger());
     let mut counts = ConnectionCounts::default();
     // Each connection holds a sender, so the channel closes when the last connection ends.
     let (open, mut all_ended) = mpsc::channel::<()>(1);

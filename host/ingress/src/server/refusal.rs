@@ -8,9 +8,6 @@ use tokio::{
     sync::Semaphore,
 };
 
-/// The most connections that get a response at the same time. Others are just closed.
-const CONCURRENT_MAX: usize = 128;
-
 /// Refuses connections.
 pub struct ConnectionRefuser {
     slots: Arc<Semaphore>,
@@ -18,8 +15,9 @@ pub struct ConnectionRefuser {
 }
 
 impl ConnectionRefuser {
-    pub fn new(linger: Duration) -> Self {
-        Self { slots: Arc::new(Semaphore::new(CONCURRENT_MAX)), linger }
+    /// At most `refusals_max` connections get a response at the same time. Others are just closed.
+    pub fn new(refusals_max: usize, linger: Duration) -> Self {
+        Self { slots: Arc::new(Semaphore::new(refusals_max)), linger }
     }
 
     /// Responds with `503` without waiting for a request, and closes the connection.

@@ -54,6 +54,12 @@ impl ByteSize {
             )
             .into());
         }
+        if unit.starts_with(['.', ',']) {
+            return Err(format!(
+                "invalid size {text:?}: fractions aren't allowed; use a smaller unit, as in 1536MiB"
+            )
+            .into());
+        }
         let factor = match unit {
             "" => 1,
             unit => UNITS
@@ -110,6 +116,12 @@ mod tests {
         {
             assert!(ByteSize::parse(text).is_err(), "{text:?}");
         }
+    }
+
+    #[test]
+    fn fraction_is_refused_as_such() {
+        let error = format!("{:?}", ByteSize::parse("1.5GiB"));
+        assert!(error.contains("fractions"), "{error}");
     }
 
     #[test]

@@ -249,7 +249,7 @@ section! {
     /// machine, or less if `total`, its cgroup or `ulimit -v` limits it.
     MemorySection in "memory" {
         /// The memory for all nodes that share the machine, with their child processes. 0, or more
-        /// than the machine or cgroup has, means all of it.
+        /// than the machine or cgroup has, means all of it. Each node needs at least 256 MiB.
         total: ByteSize = "0B", ByteSize::mib(256) => ByteSize::gib(65_536);
         /// How many nodes share the memory of the machine or cgroup. Each derives its defaults from
         /// an equal share. `stead up` sets it.

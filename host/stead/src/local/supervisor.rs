@@ -80,7 +80,7 @@ impl Supervisor {
             }
         };
         let existing = cluster.nodes.len();
-        let nodes = nodes.unwrap_or(existing.max(NODES_DEFAULT));
+        let nodes = Self::node_count(&directory, nodes)?;
         if nodes < existing.max(1) || nodes > NODES_MAX {
             return Err(CliError::usage(format!(
                 "--nodes must be from {} to {NODES_MAX} for the cluster in {}",
@@ -114,6 +114,14 @@ impl Supervisor {
             busy_addresses,
             _lock: lock,
         })
+    }
+
+    /// The number of nodes that the cluster in a directory will have, if the user asks for `nodes`.
+    pub fn node_count(directory: &Path, nodes: Option<usize>) -> Result<usize, CliError> {
+        // If the path is no directory, `open` says so.
+        let cluster = if directory.is_dir() { LocalCluster::load(directory)? } else { None };
+        let existing = cluster.map_or(0, |cluster| cluster.nodes.len());
+        Ok(nodes.unwrap_or(existing.max(NODES_DEFAULT)))
     }
 
     /// The cluster, as saved in its file.

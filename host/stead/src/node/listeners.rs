@@ -94,9 +94,7 @@ fn listen(setting: &str, address: SocketAddr) -> Result<TcpListener, CliError> {
     bind_with_fallback(address, stead_ingress::listen).map_err(|cause| {
         let error = CliError::failed(format!("{setting}: could not listen on {address}: {cause}"));
         match cause.kind() {
-            std::io::ErrorKind::AddrInUse => {
-                error.hint(describe_busy_port(address)).hint("is another node running?")
-            }
+            std::io::ErrorKind::AddrInUse => error.hint(describe_busy_port(address)),
             std::io::ErrorKind::PermissionDenied => {
                 error.hint("ports below 1024 need privileges; choose a higher port")
             }

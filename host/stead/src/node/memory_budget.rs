@@ -4,9 +4,14 @@
 
 use stead_cluster::ViewOptions;
 
-use crate::config::{ByteSize, NodeConfig};
+use crate::{
+    config::{ByteSize, NodeConfig},
+    error::CliError,
+};
 
 const MIB: u64 = 1 << 20;
+/// The least memory into which the default limits fit.
+const NODE_BYTES_MIN: u64 = 256 * MIB;
 /// What the node keeps for an active entity, outside of the entity's instance.
 const ACTIVE_ENTITY_BYTES: u64 = 512;
 const ACTIVE_ENTITIES_MAX: u64 = 1_000_000;
@@ -58,27 +63,38 @@ impl MemoryBudget {
 
     /// Logs the limits, and warns if the node can't afford them.
     pub fn log(&self) {
-        let size = |bytes: u64| ByteSize(bytes / MIB * MIB);
-        let limits = format!(
+        match self.warning() {
+            Some(warning) => tracing::warn!("{warning}"),
+            None => {
+                tracing::info!("the node has {} of memory: {}", rounded(self.total), self.limits())
+            }
+        }
+    }
+
+    /// Says so if the limits add up to more than the node's memory.
+    pub fn warning(&self) -> Option<String> {
+        (self.sum() > self.total).then(|| {
+            format!(
+                "the node has {} of memory, but may need {} under load, and would then be killed; \
+                 give it more (memory.total, memory.nodes), or lower a limit: {}",
+                rounded(self.total),
+                rounded(self.sum()),
+                self.limits()
+            )
+        })
+    }
+
+    fn limits(&self) -> String {
+        format!(
             "memory.guests-max={}, memory.compiler-max={}, memory.views-max={}, \
              memory.store-caches={}, memory.request-heads-max={}, ingress.bodies-size-max={}",
-            size(self.guests),
-            size(self.compiler),
-            size(self.views),
-            size(self.store_caches),
-            size(self.request_heads),
-            size(self.bodies),
-        );
-        let total = size(self.total);
-        if self.sum() <= self.total {
-            tracing::info!("the node has {total} of memory: {limits}");
-        } else {
-            tracing::warn!(
-                "the node has {total} of memory, but may need {} under load, and would then be killed; \
-                 give it more (memory.total, memory.nodes), or lower a limit: {limits}",
-                size(self.sum())
-            );
-        }
+            rounded(self.guests),
+            rounded(self.compiler),
+            rounded(self.views),
+            rounded(self.store_caches),
+            rounded(self.request_heads),
+            rounded(self.bodies),
+        )
     }
 
     /// The most memory of the node's process and the compiler together. The rest is for query processes,
@@ -109,6 +125,26 @@ impl MemoryBudget {
             .into_iter()
             .fold(0, u64::saturating_add)
     }
+}
+
+/// Fails if `memory.total` leaves too little for each node. Without that setting, a node starts with
+/// whatever the machine has, and warns.
+pub fn check_total(config: &NodeConfig) -> Result<(), CliError> {
+    let (total, nodes) = (config.memory.total, config.memory.nodes);
+    let total_min = ByteSize(NODE_BYTES_MIN * u64::from(nodes));
+    if total == ByteSize(0) || total >= total_min {
+        return Ok(());
+    }
+    Err(CliError::usage(format!(
+        "memory.total={total} is too little for {nodes} nodes: each needs {}",
+        ByteSize(NODE_BYTES_MIN)
+    ))
+    .hint(format!("set memory.total to {total_min} or more, or run fewer nodes (memory.nodes)")))
+}
+
+/// A size for messages: whole MiB, unless it is small.
+fn rounded(bytes: u64) -> ByteSize {
+    ByteSize(if bytes < 16 * MIB { bytes } else { bytes / MIB * MIB })
 }
 
 #[cfg(test)]
@@ -153,6 +189,25 @@ mod tests {
         assert_eq!(limits_mib(&config, 2_048), [292, 200, 100, 500, 300, 400]);
         config.memory.guests_max = ByteSize::mib(900);
         assert_eq!(limits_mib(&config, 2_048), [900, 200, 100, 500, 300, 400]);
+    }
+
+    #[test]
+    fn total_is_checked_for_each_node() {
+        let mut config = defaults();
+        config.memory.nodes = 3;
+        assert!(check_total(&config).is_ok(), "nothing is set");
+        config.memory.total = ByteSize::mib(768);
+        assert!(check_total(&config).is_ok());
+        config.memory.total = ByteSize::mib(767);
+        let error = check_total(&config).expect_err("too little");
+        assert!(error.message.contains("memory.total=767MiB"), "{error:?}");
+    }
+
+    #[test]
+    fn tiny_limit_is_not_shown_as_zero() {
+        let mut config = defaults();
+        config.memory.guests_max = ByteSize::kib(1);
+        assert!(MemoryBudget::new(&config, 512 * MIB).limits().contains("guests-max=1KiB"));
     }
 
     #[test]

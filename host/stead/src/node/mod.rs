@@ -61,12 +61,19 @@ pub fn run(config: NodeConfig) -> Result<(), CliError> {
 
 /// Creates the runtime for a node with these settings.
 pub fn runtime(config: &NodeConfig) -> Result<Runtime, CliError> {
+    memory_budget::check_total(config)?;
     let memory = memory_budget(config);
     // Before the threads start: each touches pages of its own.
     #[cfg(target_os = "linux")]
     huge_pages::disable_if_small(memory.total);
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     runtime::multi_thread(Some(memory.threads(cores)).filter(|threads| *threads < cores))
+}
+
+/// Checks the memory settings before a node is started. Returns the warning that the node would log.
+pub fn check_memory(config: &NodeConfig) -> Result<Option<String>, CliError> {
+    memory_budget::check_total(config)?;
+    Ok(memory_budget(config).warning())
 }
 
 fn memory_budget(config: &NodeConfig) -> MemoryBudget {

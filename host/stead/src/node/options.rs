@@ -19,7 +19,7 @@ use stead_telemetry::ExporterOptions;
 
 use super::{
     address_family::bind_with_fallback, describe_busy_port, memory_budget::MemoryBudget,
-    worker_process,
+    open_files_limit::ServerSockets, worker_process,
 };
 use crate::{
     config::{Bootstrap, ByteSize, NodeConfig, duration},
@@ -30,8 +30,9 @@ use crate::{
 pub fn ingress(config: &NodeConfig, memory: &MemoryBudget, open_files_max: u64) -> IngressOptions {
     let heads_bytes_max = memory.request_heads - admin_heads_bytes_max(memory);
     let (setting, max) = ("ingress.connections-max", config.ingress.connections_max);
+    let sockets_max = ServerSockets::within(open_files_max, config.node.partitions).ingress;
     IngressOptions {
-        connections: connections(config, setting, max, open_files_max, heads_bytes_max),
+        connections: connections(config, setting, max, sockets_max, heads_bytes_max),
         bodies: bodies(config, size(memory.bodies)),
         requests: config.request_limits(),
         shows_failure_details: config.ingress.failure_details,
@@ -45,7 +46,8 @@ pub fn admin(config: &NodeConfig, memory: &MemoryBudget, open_files_max: u64) ->
     let bodies_bytes_max = size((memory.total / 16).clamp(component, component * 4));
     let heads_bytes_max = admin_heads_bytes_max(memory);
     let (setting, max) = ("admin.connections-max", config.admin.connections_max);
-    let connections = connections(config, setting, max, open_files_max, heads_bytes_max);
+    let sockets_max = ServerSockets::within(open_files_max, config.node.partitions).admin;
+    let connections = connections(config, setting, max, sockets_max, heads_bytes_max);
     AdminOptions {
         bodies: bodies(config, bodies_bytes_max),
         component_bytes_max: config.admin.component_size_max.as_usize(),
@@ -130,7 +132,7 @@ pub fn cluster(
             std::io::ErrorKind::AddrInUse => failure.hint(describe_busy_port(section.listen)),
             _ => failure,
         }
-        .hint("the port is needed for both TCP and UDP; is another node running?")
+        .hint("the port is needed for both TCP and UDP")
     };
     let peers = bind_with_fallback(section.listen, TcpListener::bind).map_err(bind_error)?;
     let listen = peers.local_addr().map_err(bind_error)?;
@@ -285,7 +287,7 @@ fn connections(
     config: &NodeConfig,
     setting: &str,
     connections_max: u32,
-    open_files_max: u64,
+    sockets_max: u64,
     heads_bytes_max: u64,
 ) -> ConnectionLimits {
     let ingress = &config.ingress;
@@ -299,12 +301,17 @@ fn connections(
         http2_streams_max: ingress.http2_streams_max,
         ..ConnectionLimits::default()
     };
-    let limits = limits.within_open_files(open_files_max).within_memory(heads_bytes_max);
+    let limits = limits.within_open_files(sockets_max);
+    let open_files_allow = limits.connections_max;
+    let limits = limits.within_memory(heads_bytes_max);
     let effective_max = limits.connections_max;
     if effective_max < count(connections_max) {
+        let reason = match effective_max < open_files_allow {
+            true => "memory.request-heads-max",
+            false => "the limit of open files",
+        };
         tracing::info!(
-            "{setting} is {effective_max} instead of {connections_max}, because of \
-             memory.request-heads-max or the limit of open files"
+            "{setting} is {effective_max} instead of {connections_max}, because of {reason}"
         );
     }
     limits

@@ -13,6 +13,9 @@ pub fn describe_busy_port(address: SocketAddr) -> String {
     let holder =
         if cfg!(target_os = "linux") { holder_from_proc(address) } else { holder_from_lsof(port) };
     match holder {
+        Some((pid, _)) if pid == std::process::id() => {
+            format!("port {port} is set for two listeners of this node; give each its own port")
+        }
         Some((pid, name)) => {
             format!("port {port} is in use by {} (pid {pid})", escape_controls(name.trim()))
         }
@@ -81,8 +84,8 @@ mod tests {
         let tcp = TcpListener::bind("127.0.0.1:0").expect("a port");
         let udp = UdpSocket::bind("127.0.0.1:0").expect("a port");
         for address in [tcp.local_addr(), udp.local_addr()] {
-            let text = describe_busy_port(address.expect("an address"));
-            assert!(text.contains("by stead") && text.contains("(pid "), "{text}");
+            let (_, name) = holder_from_proc(address.expect("an address")).expect("a holder");
+            assert!(name.starts_with("stead"), "{name}");
         }
     }
 }

@@ -14,9 +14,10 @@ use stead_model::TimestampMs;
 use self::replication::{is_fully_replicated, show_progress};
 use crate::{
     client::Request,
+    config::{self, ConfigSources, NodeConfig, Override},
     error::CliError,
     local::{LocalNode, Supervisor, default_directory},
-    node::{Shutdown, describe_busy_port},
+    node::{Shutdown, check_memory, describe_busy_port},
     output::{Screen, Table, count_bar, format_timestamp, short_id, spinner},
 };
 
@@ -58,6 +59,8 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let screen = Screen::new(args.json);
     let shutdown = Shutdown::on_signals()?;
     let directory = args.data.clone().unwrap_or_else(default_directory);
+    // Before the cluster is created, because it can't shrink afterwards.
+    check_memory_settings(args, Supervisor::node_count(&directory, args.nodes)?, &screen)?;
     let supervisor =
         Supervisor::open(&directory, args.nodes, args.partitions, args.port, args.set.clone())?;
     for address in supervisor.busy_addresses() {
@@ -72,6 +75,21 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     up.note("stopping the nodes one after the other; Ctrl-C kills them");
     let stopped = up.supervisor.stop(|text| print_event(&screen, "stopped", text)).await;
     result.and(stopped)
+}
+
+/// The nodes would report too little memory only in their logs.
+fn check_memory_settings(args: &Args, nodes: usize, screen: &Screen) -> Result<(), CliError> {
+    let shared = format!("memory.nodes={nodes}");
+    let settings = std::iter::once(&shared).chain(&args.set);
+    let overrides = settings.map(|setting| Override::from_set_flag(setting)).collect();
+    // The nodes report invalid settings, and this command shows the end of their log.
+    let Ok(loaded) = config::load(&ConfigSources::from_process(None, overrides)) else {
+        return Ok(());
+    };
+    if let Some(warning) = check_memory(&NodeConfig::from_settings(&loaded.settings))? {
+        screen.warning(warning);
+    }
+    Ok(())
 }
 
 struct Up {
