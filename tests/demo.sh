@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Shows a failover, from a fresh clone: starts a cluster of three nodes on this machine, lets
 # customers fill carts, kills the node that leads some of them, and prints what the customers
-# noticed.
+# noticed. With STEAD_BINARY, it runs that program instead of building one.
 set -euo pipefail
+stead=${STEAD_BINARY:+$(realpath "$STEAD_BINARY")}
 cd "$(dirname "$0")/.."
 
 heading() { printf '\n\033[1m%s\033[0m\n' "$*"; }
@@ -10,13 +11,20 @@ heading() { printf '\n\033[1m%s\033[0m\n' "$*"; }
 
 heading "Building Stead and the sample cart (minutes at first, mostly for wasmtime)"
 rustup target add wasm32-wasip2
-cargo build --release -p stead -p stead-tests --bin stead --example demo --locked
+if [ -n "$stead" ]; then
+    # As the tests are built, so that their dependencies are reused.
+    cargo build --workspace --example demo --locked
+    target=${CARGO_TARGET_DIR:-$PWD/target}/debug
+else
+    cargo build --release -p stead -p stead-tests --bin stead --example demo --locked
+    target=${CARGO_TARGET_DIR:-$PWD/target}/release
+    stead=$target/stead
+fi
 (cd samples/cart && cargo build --release --target wasm32-wasip2 --locked)
 
-target=${CARGO_TARGET_DIR:-$PWD/target}/release
 component=${CARGO_TARGET_DIR:-$PWD/samples/target}/wasm32-wasip2/release/stead_sample_cart.wasm
 data=$(mktemp -d)
-export STEAD_BINARY=$target/stead STEAD_UP_DIR=$data
+export STEAD_BINARY=$stead STEAD_UP_DIR=$data
 # The caller's variables may name another cluster.
 unset STEAD_ADMIN STEAD_INGRESS
 up=
@@ -24,7 +32,7 @@ up=
 trap '[ -z "$up" ] || kill -9 "$up" 2>/dev/null || true; rm -rf "$data"' EXIT
 
 heading "Starting three nodes in $data"
-"$target/stead" up --nodes 3 --partitions 32 >"$data/up.log" 2>&1 &
+"$stead" up --nodes 3 --partitions 32 >"$data/up.log" 2>&1 &
 up=$!
 is_ready() { grep -qs '"ready": true' "$data/cluster.json"; }
 for _ in $(seq 1200); do
@@ -33,23 +41,23 @@ for _ in $(seq 1200); do
     sleep 0.1
 done
 is_ready || { cat "$data/up.log"; exit 1; }
-"$target/stead" cluster status
+"$stead" cluster status
 
 heading "Deploying the cart"
-"$target/stead" deploy "$component" --manifest samples/cart/entity.toml
+"$stead" deploy "$component" --manifest samples/cart/entity.toml
 
 heading "Filling carts, and killing the leader of cart/0 with SIGKILL"
 "$target/examples/demo" "$data"
-"$target/stead" why cart/0
+"$stead" why cart/0
 
 heading "Restarting the killed node"
-"$target/stead" chaos restart "$(sed -n 's/^.*node \([0-9]*\) .* was killed by SIGKILL.*$/\1/p' "$data/up.log" | head -1)"
+"$stead" chaos restart "$(sed -n 's/^.*node \([0-9]*\) .* was killed by SIGKILL.*$/\1/p' "$data/up.log" | head -1)"
 # The restarted node learns the leaders within a moment.
 for _ in $(seq 100); do
-    if "$target/stead" cluster status --json | grep -q '"leaderless": *0\b'; then break; fi
+    if "$stead" cluster status --json | grep -q '"leaderless": *0\b'; then break; fi
     sleep 0.2
 done
-"$target/stead" cluster status
+"$stead" cluster status
 
 heading "Stopping the nodes, one after the other"
 kill -TERM "$up"
