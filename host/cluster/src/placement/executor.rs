@@ -22,6 +22,8 @@ use crate::{
 
 /// How long the next leader may take to load the deployed types.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a stopping node waits to learn which nodes have loaded the deployed types.
+const SYNC_QUERY_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long a leadership transfer may take.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a stopping node tries to transfer its leaderships.
@@ -107,6 +109,13 @@ impl StepExecutor {
         }
     }
 
+    async fn synced_peers(&self) -> BTreeSet<NodeId> {
+        let (peers, extract) = (self.liveness.alive_peers(), expect_response!(TypesSynced));
+        let request = Request::SyncTypes { through: SequenceNumber(0) };
+        let synced = self.rpc.call_all(peers, &request, SYNC_QUERY_TIMEOUT, extract).await;
+        synced.into_iter().filter_map(|(node, is_synced)| is_synced.then_some(node)).collect()
+    }
+
     async fn transfer(&self, partition: PartitionId, to: NodeId) -> Result<(), String> {
         let mut leading_term = self.consensus.leading_term(partition);
         if leading_term.borrow().is_none() {
@@ -129,6 +138,7 @@ impl StepExecutor {
     /// Stops campaigning, and transfers all leaderships of this node. Returns whether all were
     /// transferred.
     pub async fn resign(&self) -> bool {
+        let synced = self.synced_peers().await;
         self.consensus.stop_campaigning();
         let deadline = Instant::now() + RESIGN_TIMEOUT;
         loop {
@@ -140,7 +150,7 @@ impl StepExecutor {
             if led.is_empty() {
                 return true;
             }
-            let followers = next_leaders(&led, &self.liveness.alive_peers());
+            let followers = next_leaders(&led, &self.liveness.alive_peers(), &synced);
             if followers.is_empty() || Instant::now() >= deadline {
                 return false;
             }
@@ -157,11 +167,13 @@ impl StepExecutor {
     }
 }
 
-/// Chooses the next leader of each of these groups: an alive voter that has nearly the whole log.
+/// Chooses the next leader of each of these groups: an alive voter that has nearly the whole log, and
+/// is `synced` if possible: a new node may still be compiling the types.
 /// Such voters get equally many groups. A group without an alive voter is left out.
 fn next_leaders(
     led: &[(PartitionId, GroupStatus)],
     alive: &BTreeSet<NodeId>,
+    synced: &BTreeSet<NodeId>,
 ) -> Vec<(PartitionId, NodeId)> {
     let mut counts = BTreeMap::<NodeId, usize>::new();
     let mut chosen = Vec::new();
@@ -169,7 +181,8 @@ fn next_leaders(
         let follower = group.voters.intersection(alive).min_by_key(|voter| {
             let matched = group.match_index.get(voter).map_or(0, |index| index.get());
             let lag = group.last_entry.index.get().saturating_sub(matched);
-            (lag / EQUAL_LAG_MAX, counts.get(voter).copied().unwrap_or_default())
+            let count = counts.get(voter).copied().unwrap_or_default();
+            (lag / EQUAL_LAG_MAX, !synced.contains(voter), count)
         });
         if let Some(follower) = follower {
             *counts.entry(*follower).or_default() += 1;
@@ -204,8 +217,10 @@ mod tests {
             .zip(0..)
             .map(|(group, partition)| (PartitionId(partition), group))
             .collect();
-        let chosen = next_leaders(&led, &alive);
-        let nodes: Vec<_> = chosen.iter().map(|(_, node)| node.0).collect();
-        assert_eq!(nodes, [2, 3, 2, 3]);
+        let chosen = |synced: &BTreeSet<NodeId>| {
+            next_leaders(&led, &alive, synced).iter().map(|(_, node)| node.0).collect::<Vec<_>>()
+        };
+        assert_eq!(chosen(&alive), [2, 3, 2, 3]);
+        assert_eq!(chosen(&[NodeId(2)].into()), [2, 2, 2, 3], "node 3 is still compiling");
     }
 }
