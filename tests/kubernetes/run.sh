@@ -21,7 +21,7 @@ done
 for scenario in "${scenarios[@]}"; do
     python3 -m runner --check-arguments "${options[@]}" "$scenario"
 done
-wants() { [[ " ${scenarios[*]} " == *" $1 "* ]]; }
+wants() { [[ ${scenarios[*]} == *"$1"* ]]; }
 
 if [ "${STEAD_NO_NAMESPACES:-0}" = 1 ]; then
     echo "skipped, because STEAD_NO_NAMESPACES=1"
@@ -39,8 +39,15 @@ mkdir -p target/kubernetes/runs
 run=$(mktemp -d "$PWD/target/kubernetes/runs/XXXX")
 export INPUTS=$run/inputs IMAGES=$run/inputs/images
 mkdir -p "$IMAGES"
-# The state of a cluster has gigabytes of images. Only the logs stay.
-trap 'rm -rf "$INPUTS" "$run/state"' EXIT
+
+# The state of a cluster has gigabytes of images. Only the logs stay, in the directory $1.
+remove_state() {
+    [ ! -d "$run/state/logs" ] || mv --backup=numbered --no-target-directory "$run/state/logs" "$run/$1"
+    rm -rf "$run/state"
+}
+trap 'remove_state interrupted; rm -rf "$INPUTS"' EXIT
+# With a trap, the shell first waits for the fixture's end.
+trap 'exit 130' INT TERM
 
 image() { python3 deploy/packaging/oci_image.py "$1" "$IMAGES/${2/:/-}.tar" --tag "localhost/$2" >/dev/null; }
 
@@ -72,9 +79,7 @@ for scenario in "${scenarios[@]}"; do
     printf '\n-- %s (logs: %s)\n' "$scenario" "$run/$scenario"
     STATE=$run/state bash tests/kubernetes/fixture/with_cluster.sh python3 -m runner "${options[@]}" "$scenario" ||
         failed+=("$scenario")
-    rm -rf "${run:?}/$scenario"
-    mv "$run/state/logs" "$run/$scenario"
-    rm -rf "$run/state"
+    remove_state "$scenario"
 done
 [ ${#failed[@]} = 0 ] || fail "failed: ${failed[*]}; the logs are in $run"
 echo "passed: ${scenarios[*]}"

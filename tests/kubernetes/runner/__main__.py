@@ -1,4 +1,4 @@
-"""Runs one scenario in the fixture's network. run.sh starts it."""
+"""Runs scenarios on one cluster, in the fixture's network. run.sh starts it."""
 
 import argparse
 import json
@@ -11,10 +11,19 @@ from .scenarios import SCENARIOS
 from .steps import ScenarioError, log, run
 
 
+def scenario_names(text: str) -> list[str]:
+    """The names in an argument such as `undo+drain`."""
+    names = text.split("+")
+    for name in names:
+        if name not in SCENARIOS:
+            raise argparse.ArgumentTypeError(f"there is no scenario {name!r}; choose from {', '.join(SCENARIOS)}")
+    return names
+
+
 def parse_arguments() -> argparse.Namespace:
     """The scenario and the options."""
     parser = argparse.ArgumentParser(prog="tests/kubernetes/run.sh", allow_abbrev=False)
-    parser.add_argument("scenario", choices=SCENARIOS)
+    parser.add_argument("scenarios", type=scenario_names, help=f"{', '.join(SCENARIOS)}; + joins several")
     parser.add_argument("--variant", choices=("deployment", "statefulset"), default="deployment")
     parser.add_argument("--helm", action="store_true", help="install the chart instead of the kustomization")
     parser.add_argument("--minutes", type=float, default=3, help="the duration of `random`")
@@ -38,9 +47,11 @@ def main() -> int:
     cluster = Cluster(Options(arguments.variant, arguments.helm, arguments.minutes, arguments.seed))
     errors = []
     try:
-        SCENARIOS[arguments.scenario](cluster)
-        cluster.settle()
-        cluster.let_client_work()
+        for name in arguments.scenarios:
+            SCENARIOS[name](cluster)
+            cluster.settle()
+            cluster.let_client_work()
+            log(f"{name} has ended, with {cluster.client.tally().failed} failed requests so far")
     except ScenarioError as error:
         errors.append(str(error))
     save_evidence(cluster)

@@ -24,7 +24,7 @@ CONNECT_TIMEOUT = 3.0
 RESPONSE_TIMEOUT = 12.0
 # After the end of the load, a caller repeats a request for this long.
 PATIENCE_SECONDS = 30.0
-LOGGED_FAILURES_MAX = 5
+FAILURE_LOG_INTERVAL = 5.0
 
 
 @dataclass
@@ -60,6 +60,7 @@ class Caller(threading.Thread):
         self.give_up_at: float | None = None
         self.is_paused = False
         self.is_idle = False
+        self._next_log_at = 0.0
         self._keeps_connection = number % 2 == 0
         self._connection = http.client.HTTPConnection(address, PORT, timeout=CONNECT_TIMEOUT)
         self._counts = {f"{number}-{n}": 0 for n in range(RECORDERS_PER_CALLER)}
@@ -108,7 +109,8 @@ class Caller(threading.Thread):
             except (OSError, http.client.HTTPException) as error:
                 self._connection.close()
                 self.tally.failed += 1
-                if self.tally.failed <= LOGGED_FAILURES_MAX:
+                if time.monotonic() >= self._next_log_at:
+                    self._next_log_at = time.monotonic() + FAILURE_LOG_INTERVAL
                     kind = "kept" if self._keeps_connection else "new"
                     log(f"FAILED REQUEST on a {kind} connection: {method} {path}: {error!r}")
                 time.sleep(COMMAND_INTERVAL)

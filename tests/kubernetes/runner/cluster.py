@@ -48,7 +48,11 @@ class Cluster:
         return self._client
 
     def start_machines(self, count: int, access_mode: str = "ReadWriteOnce") -> list[str]:
-        """Starts machines, each with a volume if the variant needs one."""
+        """Starts machines, each with a volume if the variant needs one, unless an earlier scenario did."""
+        if names := sorted(kubernetes.nodes()):
+            if len(names) != count:
+                raise ScenarioError(f"this scenario needs {count} machines, and the previous one has {len(names)}")
+            return names
         names = machines.start(count)
         if self.options.variant == "statefulset":
             for name in names:
@@ -56,7 +60,9 @@ class Cluster:
         return names
 
     def create(self, install: Callable[[str], None] | None = None) -> None:
-        """Installs Stead, creates the cluster, and starts the load."""
+        """Installs Stead, creates the cluster, and starts the load, unless an earlier scenario did."""
+        if self._client is not None:
+            return
         secret = {"metadata": {"name": "stead"}, "stringData": {"cluster-secret": self.admin.secret}}
         kubernetes.apply({"apiVersion": "v1", "kind": "Secret", **secret})
         install = install or (installation.with_helm if self.options.helm else installation.with_kustomize)

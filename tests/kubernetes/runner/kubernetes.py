@@ -1,17 +1,19 @@
 """The Kubernetes API: kubectl for what an operator does, and plain requests for frequent reads."""
 
 import functools
+import http.client
 import json
 import re
 import ssl
-import urllib.request
+import threading
 from dataclasses import dataclass
 from typing import Any
 
 from . import paths
-from .steps import log, run
+from .steps import ScenarioError, log, run
 
 Json = dict[str, Any]
+READ_ATTEMPTS = 2
 
 
 @dataclass(frozen=True)
@@ -39,11 +41,20 @@ def apply(manifest: Json) -> None:
 
 def get(path: str) -> Json:
     """Reads from the API. Starting kubectl for that would take processor time from the nodes."""
-    server, token, context = _credentials()
-    request = urllib.request.Request(server + path, headers={"Authorization": f"Bearer {token}"})
-    with urllib.request.urlopen(request, context=context, timeout=60) as response:
-        document: Json = json.load(response)
-    return document
+    connection, token = _connection(threading.get_ident())
+    for _ in range(READ_ATTEMPTS):
+        try:
+            connection.request("GET", path, headers={"Authorization": f"Bearer {token}"})
+            response = connection.getresponse()
+            document: Json = json.load(response)
+        except (OSError, http.client.HTTPException):
+            # The server closes idle connections.
+            connection.close()
+            continue
+        if response.status != http.HTTPStatus.OK:
+            raise ScenarioError(f"Kubernetes refused GET {path}: {document}")
+        return document
+    raise ScenarioError(f"Kubernetes didn't respond to GET {path}")
 
 
 def pods() -> list[Pod]:
@@ -60,6 +71,14 @@ def nodes() -> dict[str, bool]:
 def service_address(name: str) -> str:
     """The cluster IP of a Service."""
     return str(get(f"/api/v1/namespaces/default/services/{name}")["spec"]["clusterIP"])
+
+
+def ready_endpoints(service: str) -> set[str]:
+    """The addresses to which a Service sends new connections."""
+    query = f"labelSelector=kubernetes.io/service-name={service}"
+    slices = get(f"/apis/discovery.k8s.io/v1/namespaces/default/endpointslices?{query}")["items"]
+    endpoints = [endpoint for item in slices for endpoint in item["endpoints"] or []]
+    return {endpoint["addresses"][0] for endpoint in endpoints if endpoint["conditions"].get("ready")}
 
 
 def with_port(address: str, port: int) -> str:
@@ -84,7 +103,8 @@ def _is_ready(item: Json) -> bool:
 
 
 @functools.cache
-def _credentials() -> tuple[str, str, ssl.SSLContext]:
+def _connection(_thread: int) -> tuple[http.client.HTTPSConnection, str]:
     config = (paths.state() / "kubeconfig").read_text()
-    server, token = re.findall(r'(?:server|token): "([^"]+)"', config)
-    return server, token, ssl.create_default_context(cafile=paths.state() / "certificate.pem")
+    server, token = re.findall(r'(?:server: "https://|token: ")([^"]+)"', config)
+    context = ssl.create_default_context(cafile=paths.state() / "certificate.pem")
+    return http.client.HTTPSConnection(server, context=context, timeout=60), token

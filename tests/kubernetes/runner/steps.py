@@ -10,7 +10,7 @@ from . import paths
 
 # Only a fault reaches this limit, also on a busy machine.
 WAIT_SECONDS_MAX = 420.0
-POLL_INTERVAL = 0.5
+POLL_INTERVAL = 1.0
 
 
 class ScenarioError(Exception):

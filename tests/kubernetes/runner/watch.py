@@ -9,11 +9,11 @@ from .admin import Admin
 from .kubernetes import Pod
 from .steps import log
 
-INTERVAL = 0.5
+INTERVAL = 1.0
 
 
 class Watch(threading.Thread):
-    """Asks every pod for the cluster's status, twice a second."""
+    """Asks every pod for the cluster's status, once a second."""
 
     def __init__(self, admin: Admin) -> None:
         super().__init__(daemon=True)

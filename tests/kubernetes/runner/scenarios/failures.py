@@ -7,6 +7,9 @@ from ..cluster import PEER_PORT, Cluster
 from ..kubernetes import Pod, kubectl, with_port
 from ..steps import ScenarioError, log, wait_for
 
+# The default, and the metadata partition.
+PARTITIONS = 13
+
 
 def killed_machine(cluster: Cluster) -> None:
     """Callers must retry, but no partition stops, and nothing is lost. A new pod gets the replicas."""
@@ -16,7 +19,7 @@ def killed_machine(cluster: Cluster) -> None:
     (victim,) = _choose_victims(cluster, 1)
     start = time.monotonic()
     machines.kill(victim.machine)
-    wait_for("Kubernetes to notice", lambda: any(pod.is_ready for pod in cluster.pods() if pod.name == victim.name))
+    wait_for("Kubernetes to notice", lambda: victim.address in kubernetes.ready_endpoints("stead"))
     log(f"RESULT the Service had the dead pod for {time.monotonic() - start:.0f} s")
     # By then, each attempt on a connection to the dead pod has ended.
     time.sleep(15)
@@ -43,7 +46,8 @@ def recover(cluster: Cluster) -> None:
     (survivor,) = set(cluster.pods()) - set(victims)
     for victim in victims:
         machines.kill(victim.machine)
-    wait_for("all partitions to stop", lambda: not _are_all_stopped(cluster, survivor))
+    # This also shows that the watch of all scenarios notices a stopped partition.
+    wait_for("all partitions to stop", lambda: len(cluster.watch.stopped_partitions) < PARTITIONS)
     lost = ",".join(with_port(victim.address, PEER_PORT) for victim in victims)
     log(cluster.admin.stead(survivor, "cluster", "recover", "--lost", lost, "--i-accept-data-loss"))
     for victim in victims:
@@ -69,8 +73,3 @@ def _lagging_partitions(cluster: Cluster) -> list[int] | str:
         return "no status"
     partitions = [partition for status in statuses if status for partition in status["partitions"]]
     return [partition["partition"] for partition in partitions if partition["replica-lag"]]
-
-
-def _are_all_stopped(cluster: Cluster, survivor: Pod) -> bool:
-    status = cluster.admin.cluster_status(survivor)
-    return status is not None and len(status["quorum-losses"]) == len(status["partitions"])

@@ -1,6 +1,6 @@
 """The upgrade from the released program and manifests, as docs/operating/kubernetes.md describes it."""
 
-from .. import installation, paths
+from .. import installation, kubernetes, paths
 from ..cluster import Cluster
 from ..kubernetes import kubectl
 from ..steps import ScenarioError
@@ -10,6 +10,8 @@ def run(cluster: Cluster) -> None:
     """The released nodes hand over no replicas. After the upgrade, the new nodes must."""
     if cluster.options.helm:
         raise ScenarioError("the release has no chart; leave out --helm")
+    if kubernetes.nodes():
+        raise ScenarioError("upgrade needs a new cluster, so it must be the first scenario")
     cluster.start_machines(3, access_mode="ReadWriteOncePod")
     cluster.create(_install_release)
     if cluster.options.variant == "statefulset":
