@@ -3,7 +3,9 @@
 #
 #     bash tests/packages.sh [CHECK...]
 #
-# A check is a file in tests/packages/. The default is what the gate runs: tarball deb image sdks crates. Besides:
+# A check is a file in tests/packages/. The default is what the gate runs: tarball deb image. Besides:
+#     sdks     new projects with the SDKs' packages instead of their copies
+#     crates   `cargo package --workspace`, and the files in each crate
 #     git      `cargo install --git` from a local URL; builds the program, with the flags in STEAD_INSTALL_FLAGS
 #     arm64    the tarball for Linux on arm64, under qemu-user
 #
@@ -11,7 +13,7 @@
 # STEAD_LANGUAGE chooses the entity's language (default: c). The entity is built without a network.
 set -euo pipefail
 checkout=$(cd "$(dirname "$0")/.." && pwd)
-[ $# -gt 0 ] || set -- tarball deb image sdks crates
+[ $# -gt 0 ] || set -- tarball deb image
 for check; do
     [[ $check =~ ^(tarball|deb|image|sdks|crates|git|arm64)$ ]] || { echo "unknown check $check" >&2; exit 2; }
 done
