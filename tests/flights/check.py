@@ -1,6 +1,6 @@
 """Sends the flights to a node, and compares what it made of them with an independent computation.
 
-Usage: check.py DIRECTORY_OF_THE_DATA_SET STEAD_PROGRAM
+Usage: check.py DIRECTORY_OF_THE_DATA_SET STEAD_PROGRAM [NUMBER_OF_FLIGHTS]
 """
 
 import csv
@@ -112,6 +112,8 @@ def main():
     with open(directory / "airlines.csv", encoding="utf-8") as file:
         names = {row["carrier"]: row["name"] for row in csv.DictReader(file)}
     flights = read_flights(directory)
+    if len(sys.argv) > 3:
+        flights = flights[: int(sys.argv[3])]
     carriers = batches_of(flights)
 
     rows = ", ".join("('{}', '{}')".format(code, name.replace("'", "''")) for code, name in names.items())

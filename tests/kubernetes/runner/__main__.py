@@ -28,6 +28,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--helm", action="store_true", help="install the chart instead of the kustomization")
     parser.add_argument("--minutes", type=float, default=3, help="the duration of `random`")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="the choices of `random`")
+    parser.add_argument("--flights", type=int, help="send only this many flights, the first of the year")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     return parser.parse_args()
 
@@ -44,7 +45,7 @@ def main() -> int:
     arguments = parse_arguments()
     if arguments.check_arguments:
         return 0
-    cluster = Cluster(Options(arguments.variant, arguments.helm, arguments.minutes, arguments.seed))
+    cluster = Cluster(Options(arguments.variant, arguments.helm, arguments.minutes, arguments.seed, arguments.flights))
     errors = []
     try:
         for name in arguments.scenarios:

@@ -120,7 +120,7 @@ class Caller(threading.Thread):
         connection = self._connection
         if connection.sock is None:
             connection.connect()
-            connection.sock.settimeout(RESPONSE_TIMEOUT)
+        connection.sock.settimeout(RESPONSE_TIMEOUT)
         body, headers = None, {}
         if serial is not None:
             body = json.dumps({"serial": serial}).encode()

@@ -25,6 +25,7 @@ class Options:
     helm: bool
     minutes: float
     seed: int
+    flights: int | None
 
 
 class Cluster:

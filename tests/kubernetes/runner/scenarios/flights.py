@@ -40,8 +40,10 @@ def _add_admin_service() -> str:
 
 def _check(cluster: Cluster, admin_address: str) -> None:
     ingress = with_port(kubernetes.service_address("stead"), client.PORT)
+    script, limit = paths.ROOT / "tests/flights/check.py", cluster.options.flights
+    arguments = [str(paths.inputs() / "flights"), str(cluster.admin.program), *([str(limit)] if limit else [])]
     done = subprocess.run(
-        [sys.executable, paths.ROOT / "tests/flights/check.py", paths.inputs() / "flights", cluster.admin.program],
+        [sys.executable, script, *arguments],
         env={**cluster.admin.environment(admin_address), "STEAD_INGRESS": f"http://{ingress}"},
         capture_output=True,
         text=True,
