@@ -19,6 +19,9 @@ use crate::{
 /// The shortest time between two observations. Each node adds up to as much, so that two nodes that claim
 /// the exit at the same moment don't do so again.
 const POLL_INTERVAL_MS: u64 = 150;
+/// How long a withdrawal continues without a verdict that allows the exit. While other nodes move replicas, some
+/// group is often in the middle of a change.
+const UNSETTLED_TIME_MAX: Duration = Duration::from_secs(3);
 /// How often a waiting node logs the reason.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How long another node may take to fetch a component.
@@ -71,13 +74,14 @@ impl<G: ActorGuests> Departure<'_, G> {
     async fn run(&mut self) {
         let details = &self.core.details;
         let jitter = (self.core.rpc().own_id().get() % u128::from(POLL_INTERVAL_MS)) as u64;
-        let mut next_log = self.started;
+        let (mut next_log, mut allowed_at) = (self.started, self.started);
         loop {
             let seen = self.observe().await;
             if self.options.mode == HandoverMode::AsNeeded && seen.is_alone() {
                 return;
             }
             match self.advance(&seen).await {
+                None if details.is_withdrawn() && allowed_at.elapsed() < UNSETTLED_TIME_MAX => {}
                 None => details.set_phase(Phase::Leaving),
                 // Claim first, then look again. Of two nodes that count on each other, at least one sees
                 // the claim of the other.
@@ -86,7 +90,7 @@ impl<G: ActorGuests> Departure<'_, G> {
                     continue;
                 }
                 Some(withdrawal) if details.withdraw() >= withdrawal => return,
-                Some(_) => {}
+                Some(_) => allowed_at = Instant::now(),
             }
             if Instant::now() >= next_log {
                 next_log = Instant::now() + LOG_INTERVAL;
