@@ -333,7 +333,10 @@ impl Cluster {
     /// Keeps the estimate of this node's handover up to date.
     async fn report_journal_size(self) {
         let details = &self.0.core.details;
-        while details.handover.mode == HandoverMode::Replicas {
+        if details.handover.mode != HandoverMode::Replicas {
+            return;
+        }
+        loop {
             let consensus = self.0.node.consensus().clone();
             if let Ok(status) = run_blocking(move || consensus.journal_status()).await {
                 details.set_journal_bytes(status.bytes);
