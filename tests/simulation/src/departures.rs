@@ -94,7 +94,7 @@ fn run_member_tasks(world: &World, machine: MachineId, has_returned: bool) {
         return;
     };
     let (node, level) = (Arc::clone(&running.node), running.node.core.follow_level());
-    running.spawn(async move { drop(level.await) });
+    running.spawn(async move { _ = level.await });
     running.spawn(async move {
         while !node.core.type_sync.is_synced() {
             tokio::time::sleep(Duration::from_millis(100)).await;
