@@ -20,7 +20,8 @@ use crate::{
 const WAVES: usize = 3;
 /// The most nodes that stay.
 const STAYING_MAX: u64 = 5;
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(48);
+/// The default. A lost request to another node can cost 30 seconds of it.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The result of a run.
 #[derive(Debug, Default)]
