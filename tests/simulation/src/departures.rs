@@ -70,7 +70,7 @@ pub fn run_departures(seed: u64, mode: HandoverMode, has_volumes: bool) -> Depar
     world.operator.is_stopping = true;
     let has_no_drain = |world: &World| Operator::has_converged(&world.machines);
     world.run_until("the operator's drains end", has_no_drain, |_| String::new());
-    world.operator.is_absent = true;
+    world.operator.keeps_drains = true;
     let mut orchestrator = Orchestrator {
         world,
         random,
@@ -134,7 +134,7 @@ impl Orchestrator {
         if !self.world.has_violation() {
             self.world.network.set_conditions(Conditions::default());
             self.world.detector.stop_wrong_reports();
-            self.world.operator.is_absent = false;
+            self.world.operator.keeps_drains = false;
             self.world.check_recovery();
         }
     }

@@ -40,8 +40,8 @@ pub struct Operator {
     results: Arc<Mutex<Results>>,
     /// No new changes are made, but drains are cancelled.
     pub is_stopping: bool,
-    /// Nothing is done at all.
-    pub is_absent: bool,
+    /// Drains are not cancelled either: nodes drain themselves.
+    pub keeps_drains: bool,
 }
 
 impl Operator {
@@ -56,7 +56,7 @@ impl Operator {
             component: 0,
             results,
             is_stopping: false,
-            is_absent: false,
+            keeps_drains: false,
         }
     }
 
@@ -67,7 +67,7 @@ impl Operator {
 
     /// Makes the next change when it is due.
     pub fn tick(&mut self, now: u64, machines: &[Machine]) {
-        if now < self.next_at || self.is_absent {
+        if now < self.next_at {
             return;
         }
         let is_deployed = {
@@ -86,7 +86,7 @@ impl Operator {
         self.resolve_dead_letters(machine);
         if self.is_stopping {
             let draining = running.node.core.decisions.current().draining;
-            if let Some(node) = draining.first() {
+            if let Some(node) = draining.first().filter(|_| !self.keeps_drains) {
                 self.next_at = now + 200;
                 self.cancel_drain(machine, *node);
             }
