@@ -44,8 +44,17 @@ pub fn find_node<'a>(status: &'a ClusterStatus, name: &str) -> Result<&'a Cluste
         [node] => Ok(node),
         [] => {
             let known: Vec<&str> = status.nodes.iter().map(|node| short_id(&node.node)).collect();
-            Err(CliError::new(ExitCode::NotFound, format!("unknown node {name:?}"))
-                .hint(format!("known: {}", known.join(", "))))
+            let error = CliError::new(ExitCode::NotFound, format!("unknown node {name:?}"))
+                .hint(format!("known: {}", known.join(", ")));
+            let unseen = status.nodes.iter().filter(|node| node.peer_address.is_none());
+            let unseen: Vec<&str> = unseen.map(|node| short_id(&node.node)).collect();
+            if unseen.is_empty() || !name.contains(':') {
+                return Err(error);
+            }
+            Err(error.hint(format!(
+                "the node has not seen {} since it started, so it has no address; use the id",
+                unseen.join(", ")
+            )))
         }
         several => {
             let ids: Vec<&str> = several.iter().map(|node| node.node.as_str()).collect();
