@@ -59,3 +59,26 @@ fn node_without_memory(status: &ClusterStatus) -> Option<&ClusterNode> {
     };
     status.nodes.iter().find(has_problem)
 }
+
+/// A node that is still compiling is in the same state, but not for long enough to test it.
+#[tokio::test(flavor = "multi_thread")]
+async fn node_that_lacks_a_type_passes_on_what_it_wins() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut cluster = Cluster::start(directory.path(), 3, &[("STEAD_NODE_PARTITIONS", "16")]).await;
+    recorder::deploy(cluster.node(0), json!({})).await;
+    cluster.stop(2);
+    cluster.set(2, "STEAD_NODE_COMPILE_CACHE", "");
+    cluster.set(2, "STEAD_MEMORY_COMPILER_MAX", "4MiB");
+    cluster.spawn(2);
+    let lacks_type = |status: &ClusterStatus| {
+        let mut problems = status.nodes.iter().flat_map(|node| &node.problems);
+        problems.any(|problem| problem.contains("memory"))
+    };
+    cluster.wait_until(0, "the node can't compile the type", lacks_type).await;
+    // Each of the two other nodes wins about half of its eight elections.
+    cluster.kill(0);
+    for entity in recorder::entities("", 64) {
+        let response = cluster.node(1).call(&entity, "record", &json!({"serial": "one"})).await;
+        assert_eq!(response.status, 200, "{}", response.text());
+    }
+}

@@ -140,6 +140,12 @@ impl TypeSync {
         self.wait(|state| state.through >= through && state.is_synced).await
     }
 
+    /// Waits until this node may lack a deployed type, however long that takes.
+    pub async fn wait_until_unsynced(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.state.subscribe().wait_for(|state| !state.is_synced).await;
+    }
+
     async fn wait(&self, condition: impl FnMut(&SyncState) -> bool) -> Result<(), DeployError> {
         let mut state = self.state.subscribe();
         match tokio::time::timeout(SYNC_TIMEOUT, state.wait_for(condition)).await {
@@ -160,6 +166,8 @@ impl TypeSync {
         let mut retry_delay = RETRY_DELAY_MIN;
         loop {
             applied.borrow_and_update();
+            // Before the read, which must show all that the node has caught up with.
+            has_caught_up = self.has_caught_up(has_caught_up).await;
             let mut is_readable = true;
             match self.read(through).await {
                 Ok((changes, last)) => {
@@ -177,7 +185,6 @@ impl TypeSync {
             let has_changes = !pending.is_empty();
             self.state.send_modify(|state| state.is_applying = has_changes);
             pending = self.apply(pending).await;
-            has_caught_up = self.has_caught_up(has_caught_up).await;
             let is_complete = pending.is_empty() || self.consensus.is_single_node();
             let is_synced = is_readable && has_caught_up && is_complete;
             let before =

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::{
     membership::liveness::LivenessTable,
+    metadata::type_sync::TypeSync,
     rpc::{
         client::RpcClient,
         messages::{Request, expect_response},
@@ -32,6 +33,10 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(8);
 /// other, and the partitions that wait are still served. A node with more leaderships transfers several
 /// at the same time, so that all are transferred before [`RESIGN_TIMEOUT`].
 const TRANSFERS_IN_SEQUENCE: usize = 32;
+/// The pause of a node without all types between two attempts to pass on its leaderships. It doubles while no
+/// other node can take them.
+const PASS_ON_DELAY_MIN: Duration = Duration::from_millis(100);
+const PASS_ON_DELAY_MAX: Duration = Duration::from_millis(1_600);
 /// Voters that lack at most this many entries are equally good as the next leader.
 const EQUAL_LAG_MAX: u64 = 64;
 
@@ -135,6 +140,46 @@ impl StepExecutor {
         }
     }
 
+    async fn led_groups(&self) -> Vec<(PartitionId, GroupStatus)> {
+        let groups = self.count.all_and_metadata().zip(self.consensus.group_statuses().await);
+        groups.filter(|(partition, _)| self.leads(*partition)).collect()
+    }
+
+    fn leads(&self, partition: PartitionId) -> bool {
+        self.consensus.leading_term(partition).borrow().is_some()
+    }
+
+    /// Whenever this node lacks a deployed type, passes its partitions on to nodes that have all types.
+    ///
+    /// Placement gives such a node no leadership. But the node votes, so it can win an election, and compiling
+    /// can take much longer than callers wait. It must not abstain from elections: it may have the only newest log.
+    pub async fn pass_on_while_loading(&self, types: &TypeSync) {
+        let (mut delay, mut failed) = (PASS_ON_DELAY_MIN, BTreeSet::new());
+        loop {
+            types.wait_until_unsynced().await;
+            tokio::time::sleep(delay).await;
+            delay = (delay * 2).min(PASS_ON_DELAY_MAX);
+            if types.is_synced() || !self.count.all().any(|partition| self.leads(partition)) {
+                delay = PASS_ON_DELAY_MIN;
+                continue;
+            }
+            // A stopping node refuses, so the next attempt goes to another node.
+            let targets = &self.synced_peers().await - &std::mem::take(&mut failed);
+            let mut led = self.led_groups().await;
+            led.retain(|(partition, _)| *partition != self.count.metadata() && !types.is_synced());
+            let transfers = next_leaders(&led, &targets, &targets).into_iter().map(
+                |(partition, to)| async move {
+                    tracing::info!(%partition, to = %to.short(), "passing on a leadership, because types are missing");
+                    (to, self.transfer(partition, to).await)
+                },
+            );
+            for (to, result) in futures::future::join_all(transfers).await {
+                delay = PASS_ON_DELAY_MIN;
+                failed.extend(result.is_err().then_some(to));
+            }
+        }
+    }
+
     /// Stops campaigning, and transfers all leaderships of this node. Returns whether all were
     /// transferred.
     pub async fn resign(&self) -> bool {
@@ -142,11 +187,7 @@ impl StepExecutor {
         self.consensus.stop_campaigning();
         let deadline = Instant::now() + RESIGN_TIMEOUT;
         loop {
-            let groups = self.consensus.group_statuses().await;
-            let led = self.count.all_and_metadata().zip(groups).filter(|(partition, _)| {
-                self.consensus.leading_term(*partition).borrow().is_some()
-            });
-            let led: Vec<_> = led.collect();
+            let led = self.led_groups().await;
             if led.is_empty() {
                 return true;
             }
