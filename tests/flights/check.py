@@ -1,6 +1,8 @@
 """Sends the flights to a node, and compares what it made of them with an independent computation.
 
 Usage: check.py DIRECTORY_OF_THE_DATA_SET STEAD_PROGRAM [NUMBER_OF_FLIGHTS]
+
+With FLIGHTS_BY_MINUTE=N, only the first N flights are sent minute by minute, and the others day by day.
 """
 
 import csv
@@ -21,6 +23,7 @@ import zipfile
 
 ALARM_ABOVE = 60  # minutes of delay
 WINDOW_MS = 10 * 60_000
+DAY_MS = 86_400_000
 ALARMS = 3
 TIMEOUT = 120  # seconds until the view must have everything
 
@@ -40,14 +43,15 @@ def read_flights(directory):
     return flights
 
 
-def batches_of(flights):
-    """The flights of each carrier, one batch for each minute."""
+def batches_of(flights, by_minute):
+    """The times and delays of each carrier's flights: a batch for each minute, and later one for each day."""
     carriers = {}
-    for carrier, at, delay in flights:
+    for number, (carrier, at, delay) in enumerate(flights):
         batches = carriers.setdefault(carrier, [])
-        if not batches or batches[-1][0] != at:
-            batches.append((at, []))
-        batches[-1][1].append(delay)
+        span_ms = 60_000 if number < by_minute else DAY_MS
+        if not batches or batches[-1][-1][0] // span_ms != at // span_ms:
+            batches.append([])
+        batches[-1].append((at, delay))
     return carriers
 
 
@@ -65,9 +69,9 @@ def send(task):
         assert response.status in (200, 204), (response.status, text)
 
     post(f"/entities/sensor/{carrier}/configure", "configure", {"alarm_above": ALARM_ABOVE})
-    for at, delays in batches:
-        readings = [{"at_ms": at, "value": delay} for delay in delays]
-        post(f"/sensors/{carrier}/readings", str(at), {"readings": readings})
+    for batch in batches:
+        readings = [{"at_ms": at, "value": delay} for at, delay in batch]
+        post(f"/sensors/{carrier}/readings", str(batch[0][0]), {"readings": readings})
     return len(batches)
 
 
@@ -90,8 +94,8 @@ def expected_incidents(carriers, names):
     incidents = []
     for carrier, batches in carriers.items():
         is_alarmed, alarms = False, []
-        for at, delays in batches:
-            was_alarmed, is_alarmed = is_alarmed, delays[-1] > ALARM_ABOVE
+        for at, delay in (batch[-1] for batch in batches):
+            was_alarmed, is_alarmed = is_alarmed, delay > ALARM_ABOVE
             if not is_alarmed or was_alarmed:
                 continue
             alarms = [alarm for alarm in alarms if alarm > at - WINDOW_MS] + [at]
@@ -114,7 +118,7 @@ def main():
     flights = read_flights(directory)
     if len(sys.argv) > 3:
         flights = flights[: int(sys.argv[3])]
-    carriers = batches_of(flights)
+    carriers = batches_of(flights, int(os.environ.get("FLIGHTS_BY_MINUTE", len(flights))))
 
     rows = ", ".join("('{}', '{}')".format(code, name.replace("'", "''")) for code, name in names.items())
     definition = (pathlib.Path(__file__).parent / "delays.sql").read_text().replace("AIRLINES)", rows + ")")

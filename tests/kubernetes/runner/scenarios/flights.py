@@ -10,6 +10,8 @@ from ..kubernetes import with_port
 from ..steps import ScenarioError, log
 
 SECONDS_MAX = 1800
+# About three weeks. The whole year by the minute takes most of an hour, when Kubernetes and all pods share two cores.
+FLIGHTS_BY_MINUTE = 20_000
 
 
 def run(cluster: Cluster) -> None:
@@ -42,9 +44,10 @@ def _check(cluster: Cluster, admin_address: str) -> None:
     ingress = with_port(kubernetes.service_address("stead"), client.PORT)
     script, limit = paths.ROOT / "tests/flights/check.py", cluster.options.flights
     arguments = [str(paths.inputs() / "flights"), str(cluster.admin.program), *([str(limit)] if limit else [])]
+    variables = {"STEAD_INGRESS": f"http://{ingress}", "FLIGHTS_BY_MINUTE": str(FLIGHTS_BY_MINUTE)}
     done = subprocess.run(
         [sys.executable, script, *arguments],
-        env={**cluster.admin.environment(admin_address), "STEAD_INGRESS": f"http://{ingress}"},
+        env={**cluster.admin.environment(admin_address), **variables},
         capture_output=True,
         text=True,
         timeout=SECONDS_MAX,
