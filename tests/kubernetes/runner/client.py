@@ -7,6 +7,7 @@ of serials so far. So the next reply shows if a command was lost or took effect 
 import http.client
 import itertools
 import json
+import socket
 import threading
 import time
 from dataclasses import dataclass, field
@@ -33,6 +34,8 @@ class Tally:
 
     acknowledged: int = 0
     failed: int = 0
+    # The failed requests whose source port was that of an earlier connection without an answer.
+    failed_on_reused_port: int = 0
     # Replies that contradict the acknowledgements, and recorders that can't be read.
     violations: list[str] = field(default_factory=list)
     # The longest time from the first attempt of a command to its acknowledgement.
@@ -54,15 +57,16 @@ def is_answered(address: str, query: str) -> bool:
 class Caller(threading.Thread):
     """Sends commands to its recorders in turn. At the end it reads them all."""
 
-    def __init__(self, address: str, number: int) -> None:
+    def __init__(self, address: str, number: int, unanswered_ports: set[int]) -> None:
         super().__init__(daemon=True)
         self.tally = Tally()
         self.give_up_at: float | None = None
         self.is_paused = False
         self.is_idle = False
         self._next_log_at = 0.0
+        self._unanswered_ports = unanswered_ports
         self._keeps_connection = number % 2 == 0
-        self._connection = http.client.HTTPConnection(address, PORT, timeout=CONNECT_TIMEOUT)
+        self._connection = http.client.HTTPConnection(address, PORT)
         self._counts = {f"{number}-{n}": 0 for n in range(RECORDERS_PER_CALLER)}
 
     def run(self) -> None:
@@ -116,10 +120,27 @@ class Caller(threading.Thread):
                 time.sleep(COMMAND_INTERVAL)
         return None
 
+    def _connect(self) -> socket.socket:
+        host = self._connection.host
+        sock = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        sock.settimeout(CONNECT_TIMEOUT)
+        try:
+            sock.connect((host, PORT))
+        except OSError as error:
+            port = sock.getsockname()[1]
+            sock.close()
+            is_reused = port in self._unanswered_ports
+            self.tally.failed_on_reused_port += is_reused
+            if isinstance(error, TimeoutError):
+                self._unanswered_ports.add(port)
+            raise ConnectionError(f"from {'the reused ' if is_reused else ''}port {port}: {error}") from error
+        return sock
+
     def _attempt(self, method: str, path: str, serial: str | None) -> Json:
         connection = self._connection
         if connection.sock is None:
-            connection.connect()
+            connection.sock = self._connect()
         connection.sock.settimeout(RESPONSE_TIMEOUT)
         body, headers = None, {}
         if serial is not None:
@@ -140,7 +161,8 @@ class Client:
     """The callers. Half of them keep their connection, and half open one for each request."""
 
     def __init__(self, address: str) -> None:
-        self._callers = [Caller(address, number) for number in range(CALLERS)]
+        unanswered_ports: set[int] = set()
+        self._callers = [Caller(address, number, unanswered_ports) for number in range(CALLERS)]
         for caller in self._callers:
             caller.start()
 
@@ -164,6 +186,7 @@ class Client:
         return Tally(
             acknowledged=sum(tally.acknowledged for tally in tallies),
             failed=sum(tally.failed for tally in tallies),
+            failed_on_reused_port=sum(tally.failed_on_reused_port for tally in tallies),
             violations=[violation for tally in tallies for violation in tally.violations],
             slowest_seconds=max(tally.slowest_seconds for tally in tallies),
         )

@@ -9,6 +9,9 @@ from ..steps import ScenarioError, log, wait_for
 
 # The default, and the metadata partition.
 PARTITIONS = 13
+# The kernel remembers an unanswered connection for this long, with the pod that the Service chose for it. kube-proxy
+# doesn't delete such entries for TCP. So a caller that gets the same source port again is sent to the dead pod.
+CONNTRACK_SECONDS = 120
 
 
 def killed_machine(cluster: Cluster) -> None:
@@ -23,10 +26,14 @@ def killed_machine(cluster: Cluster) -> None:
     log(f"RESULT the Service had the dead pod for {time.monotonic() - start:.0f} s")
     # By then, each attempt on a connection to the dead pod has ended.
     time.sleep(15)
-    failed = cluster.client.tally().failed
+    before = cluster.client.tally()
     _forget(victim)
     cluster.settle()
-    if cluster.client.tally().failed != failed:
+    time.sleep(max(0.0, start + CONNTRACK_SECONDS - time.monotonic()))
+    after = cluster.client.tally()
+    reused = after.failed_on_reused_port - before.failed_on_reused_port
+    log(f"RESULT {after.failed - before.failed} requests failed later, {reused} of them on a reused source port")
+    if after.failed - before.failed > reused:
         raise ScenarioError("requests failed after the Service had dropped the dead pod")
 
 
