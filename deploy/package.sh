@@ -66,7 +66,8 @@ build_program() {
     else
         runtime_licenses=("$tools"/lib/python*/site-packages/ziglang/lib/libc/musl/COPYRIGHT)
     fi
-    PATH=$tools/bin:$PATH cargo-zigbuild rustc --locked --package stead --bin stead \
+    # C compilers read the time. With that of each commit, Cargo would build most crates again.
+    PATH=$tools/bin:$PATH SOURCE_DATE_EPOCH=0 cargo-zigbuild rustc --locked --package stead --bin stead \
         --profile "$profile" --target "$triple" -- "${linker_flags[@]}"
     program=$target/$triple/${profile/dev/debug}/stead
 }
