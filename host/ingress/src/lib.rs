@@ -35,4 +35,6 @@ pub use admin::serve_admin;
 pub use entity::{RouteError, check_routes, serve_ingress};
 pub use limits::{AdminOptions, BodyLimits, ConnectionLimits, IngressOptions};
 pub use monitoring::serve_monitoring;
-pub use server::{CertificateError, ConnectionCounts, Listener, TlsCertificate, listen};
+pub use server::{
+    CertificateError, ConnectionCounts, Listener, TlsCertificate, Withdrawal, listen,
+};

@@ -158,7 +158,17 @@ async fn node_with_a_disk_waits_for_the_one_that_is_down() {
     let first = terminate(&mut cluster, &[2]);
     let has_withdrawn = async || first[0].admin_get("/readyz").await.status == 503;
     first[0].wait_until("the node fails its readiness check", has_withdrawn).await;
-    assert_eq!(first[0].get("/entities/recorder/0/totals").await.status, 200, "it still serves");
+    let ends_connection = async || {
+        let response = first[0].get("/entities/recorder/0/totals").await;
+        assert_eq!(response.status, 200, "it still serves");
+        response.headers.get("connection").is_some_and(|value| value == "close")
+    };
+    first[0].wait_until("the node sends callers elsewhere", ends_connection).await;
+    // A slow load balancer keeps the node for longer than the node waits without callers.
+    for _ in 0..10 {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        assert!(ends_connection().await);
+    }
     wait_exits(first);
     let status = cluster.status(0).await;
     assert!(status.partitions.iter().all(|partition| partition.voters.len() == 3), "{status:?}");

@@ -125,6 +125,9 @@ fn respond<H: Handler>(
     };
     let admitted =
         admitted.and_then(|()| origin::check(&request, service.peer, &service.allowed_hosts));
+    if service.withdrawal.has_begun() {
+        activity.stop();
+    }
     let active = activity.start_request(is_http2);
     // Boxed, because hyper moves this function's future more than once.
     let response =

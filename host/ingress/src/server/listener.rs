@@ -4,7 +4,7 @@ use std::{io, net::SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket};
 
-use super::tls::TlsCertificate;
+use super::{Withdrawal, tls::TlsCertificate};
 
 /// A server's socket, and how its connections are secured.
 pub struct Listener {
@@ -14,11 +14,18 @@ pub struct Listener {
     pub certificate: Option<TlsCertificate>,
     /// Further names that the headers `Host` and `Origin` may have.
     pub allowed_hosts: Vec<String>,
+    /// Lets the owner send callers elsewhere before the server stops.
+    pub withdrawal: Withdrawal,
 }
 
 impl From<TcpListener> for Listener {
     fn from(socket: TcpListener) -> Self {
-        Self { socket, certificate: None, allowed_hosts: Vec::new() }
+        Self {
+            socket,
+            certificate: None,
+            allowed_hosts: Vec::new(),
+            withdrawal: Withdrawal::default(),
+        }
     }
 }
 

@@ -14,6 +14,7 @@ mod response_body;
 mod startup;
 mod stream;
 mod tls;
+mod withdrawal;
 
 use std::{future::Future, io, net::IpAddr, sync::Arc, time::Duration};
 
@@ -34,6 +35,7 @@ use self::{connection_slot::ConnectionSlot, head_budget::HeadBudget, refusal::Co
 pub use self::{
     listener::{Listener, listen},
     tls::{CertificateError, TlsCertificate},
+    withdrawal::Withdrawal,
 };
 use crate::ConnectionLimits;
 
@@ -61,6 +63,7 @@ struct ConnectionService<H> {
     peer: IpAddr,
     allowed_hosts: Arc<[String]>,
     certificate: Option<TlsCertificate>,
+    withdrawal: Withdrawal,
 }
 
 /// The phase of a server.
@@ -97,7 +100,7 @@ pub(crate) async fn serve<H: Handler>(
     phase: watch::Sender<Phase>,
     shutdown: impl Future<Output = ()> + Send,
 ) -> ConnectionCounts {
-    let Listener { socket: listener, certificate, allowed_hosts } = listener;
+    let Listener { socket: listener, certificate, allowed_hosts, withdrawal } = listener;
     let allowed_hosts: Arc<[String]> = allowed_hosts.into();
     let limits = Arc::new(limits.clone());
     let builder = Arc::new(builder(&limits));
@@ -116,6 +119,7 @@ pub(crate) async fn serve<H: Handler>(
             () = &mut shutdown => break,
             stream = accept(&listener) => stream,
         };
+        withdrawal.record_connection();
         match Arc::clone(&slots).try_acquire_owned() {
             Ok(slot) => {
                 counts.accepted += 1;
@@ -128,6 +132,7 @@ pub(crate) async fn serve<H: Handler>(
                     peer,
                     allowed_hosts: Arc::clone(&allowed_hosts),
                     certificate: certificate.clone(),
+                    withdrawal: withdrawal.clone(),
                 };
                 let open = open.clone();
                 tokio::spawn(async move {

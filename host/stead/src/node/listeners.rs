@@ -28,11 +28,13 @@ impl Listeners {
                 socket: listen("ingress.listen", ingress.listen)?,
                 certificate: certificate("ingress", &ingress.tls_certificate, &ingress.tls_key)?,
                 allowed_hosts: hosts(&ingress.allowed_hosts),
+                withdrawal: Default::default(),
             },
             admin: Listener {
                 socket: listen("admin.listen", admin.listen)?,
                 certificate: certificate("admin", &admin.tls_certificate, &admin.tls_key)?,
                 allowed_hosts: hosts(&admin.allowed_hosts),
+                withdrawal: Default::default(),
             },
             monitoring: monitoring
                 .listen

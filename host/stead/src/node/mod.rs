@@ -14,11 +14,15 @@ mod port_holder;
 mod shutdown;
 pub mod worker_process;
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures::FutureExt as _;
-use stead_cluster::{Cluster, ClusterThreads};
-use stead_ingress::{AdminOptions, serve_admin, serve_ingress, serve_monitoring};
+use stead_cluster::{Cluster, ClusterThreads, HandoverMode};
+use stead_ingress::{AdminOptions, Withdrawal, serve_admin, serve_ingress, serve_monitoring};
 use tokio::{runtime::Runtime, sync::oneshot, task::JoinHandle};
 
 pub use open_files_limit::raise_open_files_limit;
@@ -31,6 +35,11 @@ use self::{
     memory_budget::MemoryBudget,
 };
 use crate::{config::NodeConfig, error::CliError, runtime};
+
+/// After a handover, a node serves until no caller has connected for this long.
+const QUIET_TIME: Duration = Duration::from_secs(3);
+/// Callers that know the node's address would keep it for ever.
+const QUIET_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The addresses of a running node.
 #[derive(Debug, Clone, Copy)]
@@ -108,6 +117,7 @@ pub async fn run_until(
     let stop_serving = Shutdown::default();
     let (cluster_opened, cluster) = oneshot::channel();
     let cluster = until_open(cluster).boxed().shared();
+    let withdrawal = ingress.withdrawal.clone();
     let mut servers = vec![
         tokio::spawn(serve_ingress(
             ingress,
@@ -142,6 +152,7 @@ pub async fn run_until(
     let _ = cluster_opened.send(cluster.clone());
     on_ready(addresses);
     shutdown.requested().await;
+    let stop_requested = Instant::now();
     let handed_over = cluster.hand_over().await.map_err(|error| {
         CliError::failed(error.to_string())
             .hint("keep this node's data directory until `stead cluster status` shows no lost majority")
@@ -150,12 +161,25 @@ pub async fn run_until(
     if !cluster.resign().await {
         tracing::warn!("could not transfer the leadership of all partitions to other nodes");
     }
+    if config.cluster.enabled && config.cluster.handover != HandoverMode::Leaderships {
+        wait_for_callers_to_leave(&withdrawal, config.cluster.handover_timeout, stop_requested)
+            .await;
+    }
     stop_serving.request();
     let stopped = stop(cluster, threads, servers, config.node.stop_timeout).await;
     if let Some(exporter) = exporter {
         exporter.stop().await;
     }
     stopped.and(handed_over)
+}
+
+/// Waits until load balancers send no more callers, within what is left of the handover's time.
+async fn wait_for_callers_to_leave(withdrawal: &Withdrawal, timeout: Duration, started: Instant) {
+    let left = timeout.saturating_sub(started.elapsed()).min(QUIET_TIMEOUT).min(timeout / 4);
+    let quiet = withdrawal.until_quiet(QUIET_TIME.min(timeout / 8));
+    if tokio::time::timeout(left, quiet).await.is_err() && !left.is_zero() {
+        tracing::warn!("callers still connect to this node, although it isn't ready; it stops now");
+    }
 }
 
 /// Finishes accepted requests, then closes all stores.
