@@ -49,6 +49,7 @@ use crate::{
         limits::channel_limits,
         node_transport::{IncomingMessages, NodeTransport},
     },
+    view_copies::ViewCopies,
     view_feeds::ViewFeeds,
 };
 
@@ -270,7 +271,11 @@ impl Cluster {
         let (directory, count) = (directory.join(VIEWS_DIRECTORY), node.partition_count());
         Self(Arc::new_cyclic(|inner| {
             let feeds = ViewFeeds { node: inner.clone(), count };
-            let views = Arc::new(Views::new(directory, Arc::new(feeds), views));
+            let copies =
+                ViewCopies { liveness: core.status.liveness.clone(), rpc: core.rpc().clone() };
+            let views = Views::new(directory, Arc::new(feeds), views);
+            let views = Arc::new(views.with_other_nodes(Arc::new(copies)));
+            core.serve_views(&views);
             Inner { node, core, member, views, tasks: Mutex::default() }
         }))
     }

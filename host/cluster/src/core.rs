@@ -251,6 +251,7 @@ impl<G: ActorGuests> Core<G> {
             type_sync: Arc::clone(&type_sync),
             type_changes,
             view_changes,
+            views: Default::default(),
             leases: Arc::new(EventLeases::new(consensus.clone(), Arc::clone(&catalog))),
             pause: Arc::default(),
             replicas: Arc::new(ReplicaReader::new(consensus.clone(), count)),
@@ -300,6 +301,11 @@ impl<G: ActorGuests> Core<G> {
             rpc,
             server,
         }
+    }
+
+    /// Lets other nodes copy these views.
+    pub(crate) fn serve_views(&self, views: &Arc<stead_views::Views>) {
+        self.server.views.get_or_init(|| Arc::clone(views));
     }
 
     /// The tasks that follow the metadata and carry out effects, for as long as the node runs. Only the

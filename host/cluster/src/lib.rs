@@ -35,6 +35,7 @@ mod rpc;
 mod service;
 #[cfg(test)]
 mod test_consensus;
+mod view_copies;
 mod view_feeds;
 
 pub use backup::restore::{Restore, RestoreError, data_directory};

@@ -24,6 +24,7 @@ mod read_your_writes;
 mod sql_text;
 mod statement_size;
 mod time_limit;
+mod transfer;
 mod views;
 
 pub use definition::check;
@@ -31,4 +32,5 @@ pub use feed_consumer::FeedSource;
 pub use options::{QueryCommand, ViewOptions};
 pub use planted_bug::PlantedBug;
 pub use query_worker::query_worker_main;
+pub use transfer::{CopyPart, CopyRequest, CopySource};
 pub use views::{DeployedView, DeployedViews, Views};

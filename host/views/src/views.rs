@@ -15,7 +15,7 @@ use std::{
 };
 
 use stead_api::{ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus};
-use stead_model::{Address, EntityType, SequenceNumber, ViewName};
+use stead_model::{Address, EntityType, NodeId, SequenceNumber, ViewName};
 use tokio::{
     sync::{Notify, Semaphore, watch},
     task::JoinHandle,
@@ -35,6 +35,7 @@ use crate::{
     query_pool::QueryPool,
     query_worker::QueryRequest,
     read_your_writes::{AppliedPositions, LatestEvents, WAIT_MAX},
+    transfer::{CopyPart, CopyRequest, CopySource, Exports, Import},
 };
 
 /// The delay before a copy that can't be opened is tried again.
@@ -65,6 +66,8 @@ pub struct DeployedViews {
 pub struct Views {
     directory: PathBuf,
     source: Arc<dyn FeedSource>,
+    other_nodes: Option<Arc<dyn CopySource>>,
+    exports: Arc<Exports>,
     copies: Mutex<BTreeMap<ViewName, Copies>>,
     /// Notified when the copies may have to change.
     changed: Arc<Notify>,
@@ -125,6 +128,8 @@ impl Views {
             directory,
             latest_events: LatestEvents::new(Arc::clone(&source)),
             source,
+            other_nodes: None,
+            exports: Arc::default(),
             copies: Mutex::default(),
             changed: Arc::default(),
             queries: Arc::new(QueryPool::new(options.query_command, limits)),
@@ -132,6 +137,21 @@ impl Views {
             live_queries: LiveQueries::default(),
             tasks: TaskTracker::new(),
             planted_bug: None,
+        }
+    }
+
+    /// Lets a view that this node doesn't have start from the copy of another node.
+    #[must_use]
+    pub fn with_other_nodes(self, other_nodes: Arc<dyn CopySource>) -> Self {
+        Self { other_nodes: Some(other_nodes), ..self }
+    }
+
+    /// Returns a part of a view's database to another node.
+    pub async fn copy_part(&self, to: NodeId, request: CopyRequest) -> CopyPart {
+        let copy = self.serving(&request.view).ok();
+        match copy.filter(|copy| copy.version == request.version && !copy.needs_rebuild()) {
+            Some(copy) => self.exports.part(to, request, &copy.path).await,
+            None => CopyPart::Absent,
         }
     }
 
@@ -201,7 +221,7 @@ impl Views {
                 Some(copies) => copies.clone(),
                 None => self.open_complete(&directory),
             };
-            let copies = self.replace(copies, known.is_none(), &directory, view);
+            let copies = self.replace(copies, known.is_none(), &directory, name, view);
             // The copies from before may still be queried. Their files are deleted by the next update.
             let used = [known, Some(&copies)];
             remove_files(&directory, |path| {
@@ -216,7 +236,7 @@ impl Views {
     fn open_complete(&self, directory: &Path) -> Copies {
         let serving = files(directory).into_iter().rev().find_map(|file| {
             let StoredView { definition, is_complete } = ViewDatabase::describe(&file.path).ok()?;
-            is_complete.then(|| self.start(file, definition.into(), Duration::ZERO)).flatten()
+            is_complete.then(|| self.start(file, definition.into(), Duration::ZERO, None)).flatten()
         });
         Copies { serving, ..Copies::default() }
     }
@@ -227,6 +247,7 @@ impl Views {
         mut copies: Copies,
         is_start: bool,
         directory: &Path,
+        name: &ViewName,
         view: &DeployedView,
     ) -> Copies {
         let is_usable = |copy: &ViewCopy| {
@@ -250,6 +271,13 @@ impl Views {
                 let is_same = stored.is_some_and(|stored| *stored.definition == *view.sql);
                 file.version == view.version && is_same && !copies.has_file(&file.path)
             });
+            // What has spoilt an earlier copy may have spoilt those of the other nodes, too.
+            let is_first = unfinished.is_none()
+                && copies.rebuilds == 0
+                && copies.serving.as_ref().is_none_or(|serving| serving.version != view.version);
+            let source = self.other_nodes.clone().filter(|_| is_first);
+            let import =
+                source.map(|source| Import { source, view: name.clone(), version: view.version });
             let file = unfinished.unwrap_or_else(|| CopyFile::new(directory, view.version));
             let delay = match copies.rebuilds {
                 0 => Duration::ZERO,
@@ -258,12 +286,18 @@ impl Views {
                     (REBUILD_DELAY_MIN * factor).min(REBUILD_DELAY_MAX)
                 }
             };
-            copies.next = self.start(file, Arc::clone(&view.sql), delay);
+            copies.next = self.start(file, Arc::clone(&view.sql), delay, import);
         }
         copies
     }
 
-    fn start(&self, file: CopyFile, sql: Arc<str>, delay: Duration) -> Option<Arc<ViewCopy>> {
+    fn start(
+        &self,
+        file: CopyFile,
+        sql: Arc<str>,
+        delay: Duration,
+        import: Option<Import>,
+    ) -> Option<Arc<ViewCopy>> {
         let CopyFile { version, path, .. } = file;
         let definition = match ViewDefinition::parse(&sql) {
             Ok(definition) => Arc::new(definition),
@@ -292,7 +326,8 @@ impl Views {
             tasks: self.tasks.clone(),
             planted_bug: self.planted_bug,
         };
-        let (queries, task) = (Arc::clone(&self.queries), self.tasks.spawn(task.run(delay)));
+        let (queries, task) =
+            (Arc::clone(&self.queries), self.tasks.spawn(task.run(delay, import)));
         Some(Arc::new(ViewCopy {
             version,
             sql,
@@ -497,7 +532,7 @@ struct CopyTask {
 }
 
 impl CopyTask {
-    async fn run(self, delay: Duration) {
+    async fn run(self, delay: Duration, import: Option<Import>) {
         let mut seen = self.progress.subscribe();
         let notify = async {
             while seen.changed().await.is_ok() {
@@ -506,6 +541,9 @@ impl CopyTask {
         };
         let follow = async {
             tokio::time::sleep(delay).await;
+            if let Some(import) = import {
+                import.run(&self.path).await;
+            }
             while !self.progress.borrow().needs_rebuild {
                 match self.open().await {
                     Ok(database) => self.consumer.run(database, &self.progress).await,

@@ -66,6 +66,31 @@ fn wait_exits(nodes: Vec<Node>) {
     }
 }
 
+/// The database is larger than one part of a transfer, and its row ids are not dense.
+const SERIALS_VIEW: &str = "
+create table serials (serial text, filler blob);
+-- on: brief/recorded
+insert into serials (rowid, serial, filler) values (:serial * 10, :serial, zeroblob(400000));
+-- query: totals
+select sum(rowid) as ids, sum(length(filler)) as bytes from serials;
+";
+const SERIAL_TOTALS: &str = r#"[{"ids":60,"bytes":1200000}]"#;
+
+/// Afterwards, only the nodes' copies of the view have its rows.
+async fn deploy_view_of_dropped_events(cluster: &Cluster) {
+    let (node, retention) = (cluster.node(0), json!({"events-behind-snapshot": 0}));
+    node.deploy(&guest("recorder"), &json!({"type": "brief", "retention": retention})).await;
+    node.deploy_view("serials", SERIALS_VIEW).await;
+    for serial in ["1", "2", "3"] {
+        assert_eq!(node.call("brief/a", "record", &json!({"serial": serial})).await.status, 200);
+    }
+    for node in cluster.running() {
+        let has_rows = async || node.get("/views/serials/totals").await.text() == SERIAL_TOTALS;
+        node.wait_until("the view has all events", has_rows).await;
+    }
+    assert_eq!(stead(node, &["snapshot", "brief/a", "--take"]).await.exit, 0);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn all_nodes_leave_at_once_and_new_ones_get_everything() {
     let fixture = Fixture::new();
@@ -74,6 +99,7 @@ async fn all_nodes_leave_at_once_and_new_ones_get_everything() {
     cluster.node(0).deploy(&guest("recorder"), &json!({"type": "other"})).await;
     cluster.node(0).deploy(&guest("probe"), &json!({"type": "other"})).await;
     sample::deploy_view(cluster.node(0), "account", "balances").await;
+    deploy_view_of_dropped_events(&cluster).await;
     let servers = Servers::new(cluster.ingresses());
     let load = start_load(&servers);
     let old = terminate(&mut cluster, &[0, 1, 2]);
@@ -93,7 +119,8 @@ async fn all_nodes_leave_at_once_and_new_ones_get_everything() {
     for node in cluster.running() {
         let is_ready = async || node.admin_get("/readyz?replicated").await.status == 200;
         node.wait_until("the node has its replicas", is_ready).await;
-        assert_eq!(node.admin_get_json("/views").await.to_string().matches("\"ready\"").count(), 1);
+        assert_eq!(node.admin_get_json("/views").await.to_string().matches("\"ready\"").count(), 2);
+        assert_eq!(node.get("/views/serials/totals").await.text(), SERIAL_TOTALS);
     }
     wait_exits(old);
     cluster.wait_stable().await;

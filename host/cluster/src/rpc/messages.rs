@@ -20,6 +20,7 @@ use stead_model::{
 };
 use stead_node::TypeChange;
 use stead_placement::Step;
+use stead_views::{CopyPart, CopyRequest};
 
 use crate::{
     metadata::{format_level::LevelReport, view_changes::ViewChange},
@@ -130,6 +131,8 @@ pub enum Request {
     // Since `FormatLevel::HANDOVER`:
     /// Return the receiver's health and details.
     NodeDetails,
+    /// Return a part of the receiver's copy of a view.
+    ViewCopy(CopyRequest),
 }
 
 /// The response to a request of the corresponding kind.
@@ -186,6 +189,7 @@ pub enum Response {
     Commits(Vec<(PartitionId, EntryId)>),
     ReplicaData(Result<BackupResponse, CallError>),
     NodeDetails(NodeHealth, NodeDetails),
+    ViewCopy(CopyPart),
 }
 
 /// A part of a component.

@@ -43,6 +43,8 @@ pub(crate) struct RpcServer<G: ActorGuests> {
     pub type_sync: Arc<TypeSync>,
     pub type_changes: TypeChanges,
     pub view_changes: ViewChanges,
+    /// Set when the node has opened its views.
+    pub views: std::sync::OnceLock<Arc<stead_views::Views>>,
     pub health: HealthReporter,
     pub details: Arc<OwnDetails>,
     pub counters: Arc<dyn Fn() -> NodeCounters + Send + Sync>,
@@ -280,6 +282,13 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
                 let response = Response::NodeDetails(self.health.health(), self.details.report());
                 std::future::ready(response).boxed()
             }
+            Request::ViewCopy(request) => async move {
+                Response::ViewCopy(match self.views.get() {
+                    Some(views) => views.copy_part(from, request).await,
+                    None => stead_views::CopyPart::Absent,
+                })
+            }
+            .boxed(),
             Request::NodeCounters => {
                 std::future::ready(Response::NodeCounters((self.counters)())).boxed()
             }
