@@ -285,6 +285,9 @@ impl Cluster {
         let (views, deployed) = (Arc::clone(&self.0.views), self.0.core.deployed_views.subscribe());
         let mut tasks = self.0.core.tasks();
         tasks.push(Box::pin(async move { views.run(deployed).await }));
+        let core = &self.0.core;
+        let (types, executor) = (Arc::clone(&core.type_sync), Arc::clone(&core.executor));
+        tasks.push(Box::pin(async move { executor.pass_on_while_loading(&types).await }));
         tasks
     }
 

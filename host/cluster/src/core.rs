@@ -319,8 +319,6 @@ impl<G: ActorGuests> Core<G> {
             Box::pin(async move { decisions.run().await }),
             Box::pin(async move { views.run().await }),
         ];
-        let (types, executor) = (Arc::clone(&self.type_sync), Arc::clone(&self.executor));
-        tasks.push(Box::pin(async move { executor.pass_on_while_loading(&types).await }));
         let partitions = &self.server.entities.partitions;
         tasks.extend(partitions.take_deliveries().map(|deliveries| {
             let sender = EffectDelivery {

@@ -166,8 +166,6 @@ impl TypeSync {
         let mut retry_delay = RETRY_DELAY_MIN;
         loop {
             applied.borrow_and_update();
-            // Before the read, which must show all that the node has caught up with.
-            has_caught_up = self.has_caught_up(has_caught_up).await;
             let mut is_readable = true;
             match self.read(through).await {
                 Ok((changes, last)) => {
@@ -185,6 +183,7 @@ impl TypeSync {
             let has_changes = !pending.is_empty();
             self.state.send_modify(|state| state.is_applying = has_changes);
             pending = self.apply(pending).await;
+            has_caught_up = self.has_caught_up(has_caught_up).await;
             let is_complete = pending.is_empty() || self.consensus.is_single_node();
             let is_synced = is_readable && has_caught_up && is_complete;
             let before =
