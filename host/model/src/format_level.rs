@@ -12,7 +12,8 @@ impl FormatLevel {
     pub const FIRST: Self = Self(1);
     /// Nodes serve the requests of backups.
     pub const BACKUP: Self = Self(2);
-    /// Nodes report their machines and handovers, and the metadata records which nodes have departed.
+    /// Nodes report their machines and handovers, and send each other copies of views. The metadata records which
+    /// nodes have departed.
     pub const HANDOVER: Self = Self(3);
     /// The highest level that this program supports.
     pub const LATEST: Self = Self::HANDOVER;
