@@ -73,7 +73,7 @@ pub use subscription::{
     EventMessage, SUBSCRIPTIONS_MAX, Subscription, SubscriptionCursor, SubscriptionId,
 };
 pub use subscription_control::{SubscriptionChange, SubscriptionControl, SubscriptionControls};
-pub use timer::{Timer, TimerDue, TimerId, TimerSchedule};
+pub use timer::{Timer, TimerDue, TimerId, TimerPosition, TimerSchedule};
 pub use timestamp::{TimestampError, format_timestamp, parse_timestamp};
 pub use trace::{InvalidTraceId, SpanId, TraceContext, TraceId};
 pub use view_name::{ViewName, ViewNameError};

@@ -72,6 +72,25 @@ pub struct TimerId {
     pub due: TimestampMs,
 }
 
+/// A place among the timers of one store, which are ordered by due time. The default is the start.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TimerPosition {
+    /// When the timer is due.
+    pub due: TimestampMs,
+    /// The store's number of the entity.
+    pub entity: u64,
+    /// The timer's name.
+    pub name: Box<str>,
+}
+
+impl TimerPosition {
+    /// The place before all timers with this due time.
+    #[must_use]
+    pub fn at(due: TimestampMs) -> Self {
+        Self { due, ..Self::default() }
+    }
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct SetBody<'a> {

@@ -5,6 +5,7 @@
 //! simulation runs it with native ones.
 #![forbid(unsafe_code)]
 
+mod alarm;
 mod blocking;
 mod call_result;
 mod causes;
@@ -24,6 +25,7 @@ mod sandbox_guests;
 mod scheduler;
 mod status;
 mod subscription_status;
+mod ticker;
 mod type_catalog;
 mod type_metadata;
 

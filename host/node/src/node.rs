@@ -3,11 +3,7 @@
 
 use std::{
     path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    thread::JoinHandle,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -28,11 +24,10 @@ use crate::{
     sandbox_guests::SandboxGuests,
     scheduler::{STANDBY_WORKERS, Workers},
     status::{self, StatusInputs},
+    ticker::Ticker,
     type_catalog::TypeCatalog,
 };
 
-/// How often partitions are checked for time-outs and idle entities.
-const TICK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a single node may take to become the leader of all its partitions.
 const LEADERSHIP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -306,44 +301,6 @@ impl Drop for NodeThreads {
     fn drop(&mut self) {
         // Without workers, new requests would wait until their deadline.
         self.partitions.refuse_requests();
-    }
-}
-
-/// The thread that calls [`Partitions::tick`].
-struct Ticker {
-    is_stopped: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Ticker {
-    fn start(partitions: Partitions<SandboxGuests>, clock: Clock) -> std::io::Result<Self> {
-        let is_stopped = Arc::new(AtomicBool::new(false));
-        let thread = std::thread::Builder::new().name("stead-ticker".into()).spawn({
-            let is_stopped = Arc::clone(&is_stopped);
-            move || {
-                let mut delay = TICK_INTERVAL;
-                while !is_stopped.load(Ordering::Acquire) {
-                    std::thread::park_timeout(delay);
-                    let next_timer = partitions.tick().get().saturating_sub(clock.now().get());
-                    delay = TICK_INTERVAL.min(Duration::from_millis(next_timer.max(1)));
-                }
-            }
-        })?;
-        Ok(Self { is_stopped, thread: Some(thread) })
-    }
-
-    fn stop(&mut self) {
-        self.is_stopped.store(true, Ordering::Release);
-        if let Some(thread) = self.thread.take() {
-            thread.thread().unpark();
-            let _ = thread.join();
-        }
-    }
-}
-
-impl Drop for Ticker {
-    fn drop(&mut self) {
-        self.stop();
     }
 }
 

@@ -22,7 +22,7 @@ use stead_partition::{
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
-    clock::Clock, partition_events::PartitionEvents, partition_store::PartitionStore,
+    alarm::Alarm, clock::Clock, partition_events::PartitionEvents, partition_store::PartitionStore,
     scheduler::Task,
 };
 
@@ -74,6 +74,7 @@ pub struct PartitionActor<G: ActorGuests> {
     id: PartitionId,
     consensus: Consensus,
     clock: Clock,
+    alarm: Arc<Alarm>,
     events: Weak<PartitionEvents<G>>,
     /// Takes what is sent for the entities' effects.
     deliveries: mpsc::UnboundedSender<Delivery>,
@@ -97,6 +98,7 @@ impl<G: ActorGuests> PartitionActor<G> {
         id: PartitionId,
         consensus: Consensus,
         clock: Clock,
+        alarm: Arc<Alarm>,
         config: EngineConfig,
         events: &Arc<PartitionEvents<G>>,
         deliveries: mpsc::UnboundedSender<Delivery>,
@@ -129,6 +131,7 @@ impl<G: ActorGuests> PartitionActor<G> {
             wake_at: AtomicU64::new(u64::MAX),
             consensus,
             clock,
+            alarm,
             events: Arc::downgrade(events),
             deliveries,
         }
@@ -242,7 +245,7 @@ impl<G: ActorGuests> PartitionActor<G> {
 
     /// When the next timer is due.
     pub(crate) fn wake_at(&self) -> TimestampMs {
-        TimestampMs(self.wake_at.load(Ordering::Acquire))
+        TimestampMs(self.wake_at.load(Ordering::SeqCst))
     }
 
     /// No request is queued or in progress.
@@ -332,7 +335,8 @@ impl<G: ActorGuests> PartitionActor<G> {
             || processor.needs_ticks();
         self.needs_ticks.store(needs_ticks, Ordering::Release);
         let wake_at = processor.next_wake().map_or(u64::MAX, TimestampMs::get);
-        self.wake_at.store(wake_at, Ordering::Release);
+        self.wake_at.store(wake_at, Ordering::SeqCst);
+        self.alarm.advance_to(TimestampMs(wake_at));
         *self.counters.lock().unwrap_or_else(PoisonError::into_inner) = counters;
         needs_turn
     }

@@ -5,7 +5,7 @@ use stead_journal::{
 };
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent, RequestId,
-    SequenceNumber, SubscriptionCursor, SubscriptionId, TimestampMs,
+    SequenceNumber, SubscriptionCursor, SubscriptionId, TimerPosition, TimestampMs,
 };
 use stead_partition::{
     DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
@@ -86,19 +86,22 @@ impl EngineStore for PartitionStore {
 
     fn due_timers(
         &self,
+        from: &TimerPosition,
         now: TimestampMs,
         count_max: usize,
         bytes_max: usize,
-    ) -> Result<(Vec<DueTimer>, Option<TimestampMs>), StoreFault> {
-        let (due, next_due) = self.0.due_timers(now, count_max, bytes_max).map_err(fault)?;
+    ) -> Result<(Vec<DueTimer>, Option<TimerPosition>), StoreFault> {
+        let (due, next) = self.0.due_timers(from, now, count_max, bytes_max).map_err(fault)?;
         let due = due.into_iter().map(|timer| DueTimer {
             address: timer.address,
             id: timer.id,
+            position: timer.position,
+            schedule: timer.schedule,
             command: timer.command.into(),
             body: timer.body.into(),
             trace: timer.trace,
         });
-        Ok((due.collect(), next_due))
+        Ok((due.collect(), next))
     }
 
     fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault> {

@@ -24,6 +24,7 @@ use stead_partition::{Counters, Delivery, EngineConfig, Response, SendResult, Se
 use tokio::{sync::mpsc, time::Instant};
 
 use crate::{
+    alarm::Alarm,
     blocking::run_blocking,
     call_result::CallContext,
     causes,
@@ -53,6 +54,7 @@ struct Inner<G: ActorGuests> {
     count: PartitionCount,
     consensus: Consensus,
     clock: Clock,
+    alarm: Arc<Alarm>,
     incident_prefix: Arc<str>,
     /// For requests without a deadline of their own.
     timeout: Duration,
@@ -79,6 +81,7 @@ impl<G: ActorGuests> Partitions<G> {
         let node = consensus.node_id().short();
         let incident_prefix: Arc<str> = format!("{node}-{:x}", clock.now().get()).into();
         let (sender, deliveries) = mpsc::unbounded_channel();
+        let alarm = Arc::<Alarm>::default();
         let actors = count.all().map(|id| {
             let config = EngineConfig {
                 incident_prefix: format!("{incident_prefix}-{id}").into(),
@@ -86,8 +89,8 @@ impl<G: ActorGuests> Partitions<G> {
                 partitions: count,
                 ..config.clone()
             };
-            let sender = sender.clone();
-            PartitionActor::new(id, consensus.clone(), clock.clone(), config, events, sender)
+            let (sender, alarm) = (sender.clone(), Arc::clone(&alarm));
+            PartitionActor::new(id, consensus.clone(), clock.clone(), alarm, config, events, sender)
         });
         let queue = RunQueue::new(actors.collect());
         events.connect(&queue);
@@ -99,6 +102,7 @@ impl<G: ActorGuests> Partitions<G> {
             count,
             consensus,
             clock,
+            alarm,
             incident_prefix,
             timeout: Duration::from_millis(config.requests.deadline_ms_max),
             deliveries: Mutex::new(Some(deliveries)),
@@ -131,20 +135,31 @@ impl<G: ActorGuests> Partitions<G> {
     }
 
     /// Schedules the partitions with instances or queued requests, so that time-outs and passivation
-    /// take effect, and those with due timers. To be called a few times a second, and at the returned
-    /// time if that is earlier.
-    pub fn tick(&self) -> TimestampMs {
+    /// take effect, and those with due timers. To be called a few times a second.
+    pub fn tick(&self) {
+        let now = self.0.clock.now();
+        for (index, partition) in self.0.queue.tasks().enumerate() {
+            if partition.needs_ticks() || partition.wake_at() <= now {
+                self.0.queue.schedule(index);
+            }
+        }
+    }
+
+    /// Schedules the partitions with due timers. Returns when the next of the others needs a turn.
+    pub(crate) fn wake_due(&self) -> TimestampMs {
         let now = self.0.clock.now();
         let mut next = TimestampMs(u64::MAX);
         for (index, partition) in self.0.queue.tasks().enumerate() {
-            let wake_at = partition.wake_at();
-            if partition.needs_ticks() || wake_at <= now {
-                self.0.queue.schedule(index);
-            } else {
-                next = next.min(wake_at);
+            match partition.wake_at() {
+                at if at <= now => self.0.queue.schedule(index),
+                at => next = next.min(at),
             }
         }
         next
+    }
+
+    pub(crate) fn alarm(&self) -> &Alarm {
+        &self.0.alarm
     }
 
     /// Sends a change of the deployed types to all partitions.

@@ -41,6 +41,10 @@ pub struct EngineConfig {
     pub replay_events_max: usize,
     /// The most bytes of events that a replay applies in one guest call.
     pub replay_bytes_max: usize,
+    /// The most events that an activation replays instead of using a snapshot of another version.
+    pub short_history_events_max: u64,
+    /// The time between two steps of a snapshot's rebuild in the background.
+    pub rebuild_interval_ms: u64,
     /// How long a failed activation is not retried.
     pub activation_retry_ms: u64,
     /// How long an entity that trapped has an instance of its own.
@@ -120,6 +124,8 @@ impl Default for EngineConfig {
             replays_max: 4,
             replay_events_max: 1_024,
             replay_bytes_max: 1 << 20,
+            short_history_events_max: 2_000,
+            rebuild_interval_ms: 100,
             activation_retry_ms: 5_000,
             quarantine_ms: 60_000,
             snapshot_bytes_max: 4 << 20,

@@ -114,3 +114,13 @@ pub enum GuestFault {
     #[error("the host could not run the entity's code: {0}")]
     Host(String),
 }
+
+impl GuestFault {
+    /// Whether the call reached a limit. That says nothing about the correctness of the code.
+    pub(crate) fn is_limit(&self) -> bool {
+        match self {
+            Self::Deadline(_) | Self::Memory(_) | Self::Stack | Self::OutputTooLarge(_) => true,
+            Self::Trap(_) | Self::Host(_) => false,
+        }
+    }
+}

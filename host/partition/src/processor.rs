@@ -119,6 +119,8 @@ struct InFlightBatch {
     effects: Vec<PendingEffect>,
     /// Whether an operator has resolved dead letters. Only the store has what they send.
     has_resolved_letters: bool,
+    /// The earliest due time that it gives to a timer.
+    timer_due: Option<TimestampMs>,
     /// The effects of earlier outcomes whose completion it records.
     completed: Vec<CompletedEffect>,
 }
@@ -242,7 +244,8 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     /// When the processor needs a turn even without new inputs, besides ticks.
     #[must_use]
     pub fn next_wake(&self) -> Option<TimestampMs> {
-        self.leadership.as_ref()?.timers.next_wake()
+        let LeaderTerm { timers, engine, .. } = self.leadership.as_ref()?;
+        timers.next_wake().into_iter().chain(engine.next_wake()).min()
     }
 
     /// The response to a request that the engine doesn't get.
@@ -293,7 +296,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             // The store has failed for good, so another node will lead the partition.
             Err(fault) => tracing::debug!(%fault, "the effects of a partition can't be read"),
         }
-        if leadership.timers.awaits_store() {
+        if leadership.timers.requests_apply() {
             actions.push(Action::ApplyWithoutDelay);
         }
         if leadership.outbox.must_record(now) && (context.disk_shortage)().is_none() {
@@ -389,6 +392,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                             number: batch,
                             effects,
                             has_resolved_letters,
+                            timer_due: leadership.timers.earliest_due(&items, appended_at),
                             completed,
                         };
                         leadership.in_flight.push_back(in_flight);
@@ -538,6 +542,9 @@ impl<G: Guests, C> LeaderTerm<G, C> {
         self.unapplied.push_back((index, batch.number));
         self.add_effects(index, batch.effects);
         self.outbox.recorded(&batch.completed, index);
+        if let Some(due) = batch.timer_due {
+            self.timers.committed(index, due);
+        }
         if batch.has_resolved_letters {
             self.outbox.read_later(index);
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use stead_model::{
     Address, Effect, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent,
     RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, TimerId,
-    TimestampMs, TraceContext, TypeVersion,
+    TimerPosition, TimerSchedule, TimestampMs, TraceContext, TypeVersion,
 };
 
 /// Reads what has been applied to the partition's store.
@@ -50,14 +50,15 @@ pub trait StoreReader {
         bytes_max: usize,
     ) -> Result<Vec<PendingEffect>, StoreFault>;
 
-    /// The timers that are due at `now`, in order, and when the next one is due. Returns as many as fit
-    /// in both limits, but at least one.
+    /// The timers from a position on that are due at `now`, in order, and the position of the next
+    /// timer. Returns as many as fit in both limits, but at least one.
     fn due_timers(
         &self,
+        from: &TimerPosition,
         now: TimestampMs,
         count_max: usize,
         bytes_max: usize,
-    ) -> Result<(Vec<DueTimer>, Option<TimestampMs>), StoreFault>;
+    ) -> Result<(Vec<DueTimer>, Option<TimerPosition>), StoreFault>;
 
     /// The event queues whose new events the store parks.
     fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault>;
@@ -106,6 +107,10 @@ pub struct DueTimer {
     pub address: Address,
     /// Identifies the command.
     pub id: TimerId,
+    /// Its place among the store's timers.
+    pub position: TimerPosition,
+    /// The schedule of a repeating timer.
+    pub schedule: Option<TimerSchedule>,
     /// The name of the command.
     pub command: Arc<str>,
     /// The argument.
@@ -139,6 +144,14 @@ pub struct EntityRecord {
     pub deleted_through: SequenceNumber,
     /// The lowest event number that is still stored.
     pub first_stored: SequenceNumber,
+}
+
+impl EntityRecord {
+    /// The number of events that make up the state. `None` if some are no longer stored.
+    pub(crate) fn complete_history(&self) -> Option<u64> {
+        (self.first_stored <= self.deleted_through.next())
+            .then(|| self.last_sequence.get() - self.deleted_through.get())
+    }
 }
 
 /// A stored snapshot.

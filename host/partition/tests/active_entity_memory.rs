@@ -181,10 +181,11 @@ impl StoreReader for EmptyStore {
 
     fn due_timers(
         &self,
+        _: &stead_model::TimerPosition,
         _: TimestampMs,
         _: usize,
         _: usize,
-    ) -> Result<(Vec<DueTimer>, Option<TimestampMs>), StoreFault> {
+    ) -> Result<(Vec<DueTimer>, Option<stead_model::TimerPosition>), StoreFault> {
         Ok((Vec::new(), None))
     }
 }

@@ -152,7 +152,7 @@ impl World {
                 machine.and_then(|machine| self.node(machine)).is_some_and(|node| {
                     let store = node.consensus.reader(partition);
                     let effects = store.effects(EffectId::default(), 1, 1);
-                    let due_timers = store.due_timers(node.clock.now(), 1, 1);
+                    let due_timers = store.due_timers(&Default::default(), node.clock.now(), 1, 1);
                     node.id() == *voter
                         && *node.consensus.applied(partition).borrow() == committed
                         && effects.is_ok_and(|effects| effects.is_empty())

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use redb::{ReadableDatabase, ReadableTableMetadata};
 use stead_model::{
     Address, EffectId, EntityId, EntityType, Event, EventQueueId, FeedPosition, MessageId,
-    RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, TimestampMs,
-    TraceId, TypeVersion,
+    RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, TimerPosition,
+    TimestampMs, TraceId, TypeVersion,
 };
 
 use super::{
@@ -406,18 +406,19 @@ impl StoreReader {
         self.read(|read| dead_letters::exists(read, from, id))
     }
 
-    /// The timers that are due at `now`, in order, and when the next one is due. `None` if there is
-    /// none. Returns at most `count_max` and about `bytes_max`, but at least one.
+    /// The timers from a position on that are due at `now`, in order, and the position of the next
+    /// timer. Returns at most `count_max` and about `bytes_max`, but at least one.
     ///
     /// # Errors
     /// As [`Self::entity`].
     pub fn due_timers(
         &self,
+        from: &TimerPosition,
         now: TimestampMs,
         count_max: usize,
         bytes_max: usize,
-    ) -> Result<(Vec<StoredTimer>, Option<TimestampMs>), JournalError> {
-        self.read(|read| timers::due(read, now, count_max, bytes_max))
+    ) -> Result<(Vec<StoredTimer>, Option<TimerPosition>), JournalError> {
+        self.read(|read| timers::due(read, from, now, count_max, bytes_max))
     }
 
     /// The first timers of an entity, by name.

@@ -2,8 +2,8 @@
 
 use redb::{ReadTransaction, ReadableTable};
 use stead_model::{
-    Address, CronExpression, Effect, EffectId, Timer, TimerId, TimerSchedule, TimestampMs,
-    TraceContext,
+    Address, CronExpression, Effect, EffectId, Timer, TimerId, TimerPosition, TimerSchedule,
+    TimestampMs, TraceContext,
 };
 
 use super::{StoreError, apply::ApplyTransaction, tables};
@@ -16,6 +16,8 @@ pub struct StoredTimer {
     pub address: Address,
     /// Identifies the next command.
     pub id: TimerId,
+    /// Its place among the store's timers.
+    pub position: TimerPosition,
     /// The trace to which the command belongs. `None` for a repeating timer: each of its commands starts its
     /// own trace.
     pub trace: Option<TraceContext>,
@@ -121,22 +123,23 @@ impl ApplyTransaction<'_> {
     }
 }
 
-/// The timers that are due at `now`, in order, and when the next one is due. `None` if there is none.
+/// The timers from a position on that are due at `now`, in order, and the position of the next timer.
 /// Returns at most `count_max` and about `bytes_max`, but at least one.
 pub(super) fn due(
     read: &ReadTransaction,
+    from: &TimerPosition,
     now: TimestampMs,
     count_max: usize,
     bytes_max: usize,
-) -> Result<(Vec<StoredTimer>, Option<TimestampMs>), StoreError> {
+) -> Result<(Vec<StoredTimer>, Option<TimerPosition>), StoreError> {
     let (due_timers, timers) =
         (read.open_table(tables::DUE_TIMERS)?, read.open_table(tables::TIMERS)?);
     let (mut found, mut bytes) = (Vec::new(), 0);
-    for row in due_timers.iter()? {
+    for row in due_timers.range((from.due.get(), from.entity, &*from.name)..)? {
         let key = row?.0;
         let (due, ordinal, name) = key.value();
         if due > now.get() || found.len() >= count_max || bytes >= bytes_max {
-            return Ok((found, Some(TimestampMs(due))));
+            return Ok((found, Some(position(due, ordinal, name))));
         }
         if let Some(sealed) = timers.get((ordinal, name))? {
             let timer = stored_timer(ordinal, name, sealed.value())?;
@@ -199,6 +202,10 @@ fn invalid(name: &str, error: DecodeError) -> StoreError {
     StoreError::Decode { table: "timers", key: name.to_owned(), error }
 }
 
+fn position(due: u64, entity: u64, name: &str) -> TimerPosition {
+    TimerPosition { due: TimestampMs(due), entity, name: name.into() }
+}
+
 fn stored_timer(ordinal: u64, name: &str, sealed: &[u8]) -> Result<StoredTimer, StoreError> {
     let row = decode(ordinal, name, sealed)?;
     Ok(StoredTimer {
@@ -209,6 +216,7 @@ fn stored_timer(ordinal: u64, name: &str, sealed: &[u8]) -> Result<StoredTimer, 
             set_by: tables::effect_id(row.set_by),
             due: TimestampMs(row.due),
         },
+        position: position(row.due, ordinal, name),
         schedule: schedule(&row),
         command: row.command.to_owned(),
         body: row.body.0.to_vec(),

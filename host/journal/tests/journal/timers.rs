@@ -24,9 +24,13 @@ fn set(body: &str) -> Item {
 
 /// The names of the timers that are due at a time, and when the next one is due, relative to `NOW`.
 fn due(harness: &Harness, at: u64, count_max: usize) -> (Vec<String>, Option<u64>) {
-    let due = harness.journal.reader(PARTITION).due_timers(TimestampMs(NOW + at), count_max, 100);
+    let reader = harness.journal.reader(PARTITION);
+    let due = reader.due_timers(&Default::default(), TimestampMs(NOW + at), count_max, 100);
     let (timers, next) = due.expect("it is readable");
-    (timers.iter().map(|timer| timer.id.name.to_string()).collect(), next.map(|n| n.get() - NOW))
+    (
+        timers.iter().map(|timer| timer.id.name.to_string()).collect(),
+        next.map(|n| n.due.get() - NOW),
+    )
 }
 
 fn id(name: &str, index: u64, due: u64) -> TimerId {

@@ -7,11 +7,14 @@ use stead_model::SequenceNumber;
 
 use super::{
     Engine, EngineContext,
-    entities::{Activation, ActivationFailure, EntityKey},
+    entities::{Activation, ActivationFailure, Basis, EntityKey},
     instances::InstanceId,
-    replay::{self, Replay, ReplayError, ReplayLimits, ReplayTarget},
+    replay::{
+        self, ApplyCause, ApplyFailure, Precautions, Replay, ReplayError, ReplayLimits,
+        ReplayTarget,
+    },
 };
-use crate::{EntityRecord, Guests, PlantedBug, StoreReader};
+use crate::{EntityRecord, GuestFault, Guests, PlantedBug, StoreReader};
 
 impl<G: Guests, C> Engine<G, C> {
     /// Activates an entity now, or queues its activation.
@@ -39,11 +42,11 @@ impl<G: Guests, C> Engine<G, C> {
                 self.set_activation(key, Activation::Queued);
                 self.replay_queue.push_back(key);
             }
-            Activation::Inactive => self.load(key, cx),
+            Activation::Inactive => self.load(key, Precautions::default(), cx),
         }
     }
 
-    /// Advances each replay by one guest call, and starts queued replays in place of
+    /// Advances each replay, and starts queued replays in place of
     /// finished ones.
     pub(super) fn advance_replays<S: StoreReader>(&mut self, cx: &mut EngineContext<'_, G, S, C>) {
         for _ in 0..self.replaying.len() {
@@ -83,7 +86,12 @@ impl<G: Guests, C> Engine<G, C> {
     }
 
     /// Reads the entity's record from the store, and creates or replays the entity.
-    fn load<S: StoreReader>(&mut self, key: EntityKey, cx: &mut EngineContext<'_, G, S, C>) {
+    fn load<S: StoreReader>(
+        &mut self,
+        key: EntityKey,
+        precautions: Precautions,
+        cx: &mut EngineContext<'_, G, S, C>,
+    ) {
         let Some(entity) = self.entities.get_mut(key) else { return };
         let record = match cx.store.entity(&entity.address) {
             Ok(record) => record.unwrap_or(EntityRecord {
@@ -99,7 +107,7 @@ impl<G: Guests, C> Engine<G, C> {
         if record.last_sequence == record.deleted_through {
             self.create_entity(key, cx);
         } else {
-            self.start_replay(key, &record, cx);
+            self.start_replay(key, &record, precautions, cx);
         }
     }
 
@@ -115,6 +123,9 @@ impl<G: Guests, C> Engine<G, C> {
         match cx.guests.create(guests, &entity.address) {
             Ok(handle) => {
                 let last_sequence = entity.last_sequence;
+                if let Some(entity) = self.entities.get_mut(key) {
+                    entity.basis = Basis::DeployedCode;
+                }
                 self.activated(key, Activation::Active { instance, handle }, last_sequence);
             }
             Err(fault) => {
@@ -128,16 +139,21 @@ impl<G: Guests, C> Engine<G, C> {
         &mut self,
         key: EntityKey,
         record: &EntityRecord,
+        precautions: Precautions,
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
         let Some(instance) = self.instance_for(key, cx) else { return };
         let Some(entity) = self.entities.get(key) else { return };
         let Some(deployed) = self.types.get(&entity.address.entity_type) else { return };
         let address = entity.address.clone();
+        let history = record.complete_history().filter(|_| !precautions.needs_any_snapshot);
+        let is_short = history.is_some_and(|events| events <= self.config.short_history_events_max);
+        let version = deployed.deployment.version;
         let target = ReplayTarget {
             address: &address,
             record,
             snapshot_at_most: record.last_sequence,
+            snapshot_version: is_short.then_some(version),
             through: record.last_sequence,
         };
         let (component, mut faults) = (&deployed.deployment.component, Vec::new());
@@ -149,10 +165,18 @@ impl<G: Guests, C> Engine<G, C> {
             self.report_incident(&address, &fault);
             self.quarantine_after(&address, &fault, cx);
         }
-        match started {
-            Ok(replay) => self.advance_replay(key, replay, cx),
-            Err(error) => self.activation_failed(key, error, cx),
+        let replay = match started {
+            Ok(replay) => replay,
+            Err(error) => return self.activation_failed(key, error, cx),
+        };
+        if let Some(entity) = self.entities.get_mut(key) {
+            entity.basis = match replay.snapshot_version.filter(|other| *other != version) {
+                None => Basis::DeployedCode,
+                Some(_) if history.is_some() => Basis::StaleSnapshot,
+                Some(_) => Basis::InheritedSnapshot,
+            };
         }
+        self.advance_replay(key, replay.with_precautions(precautions), cx);
     }
 
     fn advance_replay<S: StoreReader>(
@@ -178,16 +202,45 @@ impl<G: Guests, C> Engine<G, C> {
             }
             Err(error) => {
                 // Does nothing if the fault discarded the instance.
+                let retry = precautions_after(&replay, &error);
                 self.release(replay.instance, replay.handle, cx);
-                self.activation_failed(key, error, cx);
+                match (retry, error) {
+                    (Some(precautions), ReplayError::Apply(failure)) => {
+                        self.retry_replay(key, &failure, precautions, cx);
+                    }
+                    (_, error) => self.activation_failed(key, error, cx),
+                }
             }
         }
+    }
+
+    fn retry_replay<S: StoreReader>(
+        &mut self,
+        key: EntityKey,
+        failure: &ApplyFailure,
+        precautions: Precautions,
+        cx: &mut EngineContext<'_, G, S, C>,
+    ) {
+        let Some(address) = self.entities.get(key).map(|entity| entity.address.clone()) else {
+            return;
+        };
+        if precautions.needs_any_snapshot && failure.count == 1 {
+            tracing::warn!(
+                entity = %address, reason = %failure,
+                "an entity keeps the state that another version has computed"
+            );
+        }
+        if let ApplyCause::Fault(fault) = &failure.cause {
+            self.quarantine_after(&address, fault, cx);
+        }
+        self.load(key, precautions, cx);
     }
 
     pub(super) fn replay_limits(&self) -> ReplayLimits {
         ReplayLimits {
             events_max: self.config.replay_events_max,
             bytes_max: self.config.replay_bytes_max,
+            turn_ms_max: self.config.turn_ms_max,
         }
     }
 
@@ -198,12 +251,16 @@ impl<G: Guests, C> Engine<G, C> {
         cx: &EngineContext<'_, G, S, C>,
     ) {
         let Replay { instance, handle, started_after, events, bytes, started_us, .. } = replay;
+        let has_skipped_version = replay.has_skipped_version;
         let took_us = cx.guests.clock_us().saturating_sub(started_us);
         self.activated(key, Activation::Active { instance, handle }, started_after);
         if let Some(entity) = self.entities.get_mut(key) {
             entity.bytes_since_snapshot = u32::try_from(bytes).unwrap_or(u32::MAX);
             entity.replayed_events = u32::try_from(events).unwrap_or(u32::MAX);
             entity.replayed_us = u32::try_from(took_us).unwrap_or(u32::MAX);
+            if has_skipped_version || entity.basis == Basis::StaleSnapshot {
+                self.request_rebuild(key);
+            }
         }
     }
 
@@ -261,19 +318,55 @@ impl<G: Guests, C> Engine<G, C> {
         let Some(entity) = self.entities.get(key) else { return };
         let address = entity.address.clone();
         let (reason, fault) = match error {
-            ReplayError::Guest(fault) => {
-                self.quarantine_after(&address, &fault, cx);
-                let incident = self.report_incident(&address, &fault);
-                (fault.to_string(), Some((incident, fault)))
-            }
+            ReplayError::Guest(fault) => (fault.to_string(), Some(fault)),
+            ReplayError::Apply(failure) => (failure.to_string(), fault_with_event(&failure)),
             ReplayError::Incompatible(reason) => (reason, None),
             ReplayError::Store(fault) => (fault.to_string(), None),
             ReplayError::InstanceDiscarded => ("its instance was discarded".to_owned(), None),
         };
+        let fault = fault.map(|fault| {
+            self.quarantine_after(&address, &fault, cx);
+            (self.report_incident(&address, &fault), fault)
+        });
         tracing::warn!(entity = %address, %reason, "an entity can't be activated");
         let retry_at = cx.now.plus_ms(self.config.activation_retry_ms);
         let failure = ActivationFailure { reason: reason.into(), retry_at, fault };
         self.set_activation(key, Activation::Failed(Box::new(failure)));
         self.wake(key);
     }
+}
+
+/// How to repeat a failed replay, if that can help. An activation makes four attempts at most.
+///
+/// Each event was within the limits when it was recorded, so single events in an instance of the entity's own
+/// can be replayed. If they can't, that attempt finds the event to blame.
+fn precautions_after<E>(replay: &Replay<E>, error: &ReplayError) -> Option<Precautions> {
+    let ReplayError::Apply(failure) = error else { return None };
+    let (was_single, before) = (failure.count == 1, replay.precautions);
+    let may_help = match failure.cause {
+        ApplyCause::Fault(GuestFault::Host(_)) => return None,
+        // The instance may be full of other entities.
+        ApplyCause::Fault(GuestFault::Memory(_)) => true,
+        ApplyCause::Fault(_) | ApplyCause::Refused(_) => !was_single,
+    };
+    if may_help && before.singly_from.is_none() {
+        return Some(Precautions { singly_from: Some(failure.first), ..before });
+    }
+    replay
+        .has_skipped_version
+        .then_some(Precautions { singly_from: None, needs_any_snapshot: true })
+}
+
+/// The fault of a failed call, with the event in its text if it has one.
+fn fault_with_event(failure: &ApplyFailure) -> Option<GuestFault> {
+    let ApplyCause::Fault(fault) = &failure.cause else { return None };
+    let with_event = |text| format!("while it applied {}: {text}", failure.events());
+    Some(match fault {
+        GuestFault::Trap(text) => GuestFault::Trap(with_event(text)),
+        GuestFault::Memory(text) => GuestFault::Memory(with_event(text)),
+        GuestFault::Deadline(_)
+        | GuestFault::Stack
+        | GuestFault::OutputTooLarge(_)
+        | GuestFault::Host(_) => fault.clone(),
+    })
 }

@@ -38,6 +38,8 @@ pub struct Entity<E, C> {
     pub replayed_events: u32,
     /// The replay's time, in microseconds.
     pub replayed_us: u32,
+    /// What the state of the activation follows from.
+    pub basis: Basis,
     /// Used since the eviction hand last passed.
     pub recently_used: bool,
     /// In the queue of runnable entities.
@@ -50,6 +52,17 @@ pub struct Entity<E, C> {
         reason = "8 bytes in each of a million idle entities, not 32"
     )]
     mailbox: Option<Box<VecDeque<RequestEnvelope<C>>>>,
+}
+
+/// What the state of an active entity follows from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Basis {
+    /// The events and the deployed code, with or without a snapshot of that code.
+    DeployedCode,
+    /// A snapshot of another version, until that is [rebuilt](super::snapshot_rebuild).
+    StaleSnapshot,
+    /// A snapshot of another version, for good: the events are gone, or the deployed code can't replay them.
+    InheritedSnapshot,
 }
 
 /// Whether an entity is in memory.
@@ -115,6 +128,7 @@ impl<E, C> Entity<E, C> {
             bytes_since_snapshot: 0,
             replayed_events: 0,
             replayed_us: 0,
+            basis: Basis::DeployedCode,
             recently_used: true,
             is_runnable: false,
             is_responsive: false,

@@ -18,6 +18,7 @@ mod replay;
 mod replay_check;
 mod snapshot;
 mod snapshot_check;
+mod snapshot_rebuild;
 mod types;
 
 #[cfg(test)]
@@ -35,6 +36,7 @@ use self::{
     eviction::Eviction,
     instances::{InstanceId, Instances},
     snapshot_check::SnapshotCheck,
+    snapshot_rebuild::Rebuilds,
     types::Types,
 };
 use crate::{
@@ -98,6 +100,7 @@ pub struct Engine<G: Guests, C> {
     /// Entities that are being replayed.
     replaying: VecDeque<EntityKey>,
     snapshot_check: Option<SnapshotCheck<G::Entity, C>>,
+    rebuilds: Rebuilds<G::Entity, C>,
     /// How far the senders of messages have completed their streams, as recorded in this term.
     completed_streams: BTreeMap<MessageStream, EntryId>,
     /// The next batch is appended even if it is empty, because the processor has items for it.
@@ -134,6 +137,7 @@ impl<G: Guests, C> Engine<G, C> {
             replay_queue: VecDeque::new(),
             replaying: VecDeque::new(),
             snapshot_check: None,
+            rebuilds: Rebuilds::default(),
             completed_streams: BTreeMap::new(),
             appends_empty_batch: false,
             active: 0,
@@ -184,6 +188,7 @@ impl<G: Guests, C> Engine<G, C> {
     pub fn turn<S: StoreReader>(&mut self, cx: &mut EngineContext<'_, G, S, C>) -> bool {
         self.advance_replays(cx);
         self.advance_snapshot_check(cx);
+        self.advance_rebuilds(cx);
         self.serve_mailboxes(cx);
         self.turn_started = None;
         self.append_open_batch(cx);

@@ -4,10 +4,10 @@ use stead_model::{Item, SequenceNumber, SnapshotItem};
 
 use super::{
     Engine, EngineContext,
-    entities::{Activation, EntityKey},
-    snapshot_check::{SnapshotCheck, SnapshotPurpose, refuse_snapshot},
+    entities::{Activation, Basis, EntityKey},
+    snapshot_check::{SnapshotCheck, SnapshotPurpose, check_size, refuse_snapshot},
 };
-use crate::{Guests, Response, StoreReader};
+use crate::{GuestFault, Guests, Response, StoreReader};
 
 impl<G: Guests, C> Engine<G, C> {
     /// Whether the type's snapshot policy asks for a snapshot of an entity now.
@@ -38,13 +38,20 @@ impl<G: Guests, C> Engine<G, C> {
         {
             return refuse_snapshot(caller, reason, cx);
         }
+        if self.entities.get(key).is_some_and(|entity| entity.basis == Basis::StaleSnapshot) {
+            // A snapshot of this state would pass for one of the deployed version.
+            return match caller {
+                Some(caller) => self.rebuild_for(key, caller, cx),
+                None => self.request_rebuild(key),
+            };
+        }
         let taken = self.with_active(key, |instance, handle, address| {
             cx.guests.snapshot(instance, handle, address)
         });
         let state = match taken {
             Some(Ok(state)) => state,
             Some(Err(fault)) => {
-                self.disable_snapshots_of(key);
+                self.disable_snapshots_of(key, &fault);
                 return self.guest_failed(key, caller, fault, cx);
             }
             None => return refuse_snapshot(caller, "the instance was discarded; try again", cx),
@@ -55,9 +62,7 @@ impl<G: Guests, C> Engine<G, C> {
             entity.snapshot_sequence = entity.last_sequence;
             entity.bytes_since_snapshot = 0;
         }
-        let (bytes, bytes_max) = (state.len(), self.config.snapshot_bytes_max);
-        if bytes > bytes_max {
-            let reason = format!("the snapshot has {bytes} bytes; the limit is {bytes_max}");
+        if let Err(reason) = check_size(&state, self.config.snapshot_bytes_max) {
             tracing::warn!(entity = %entity.address, %reason, "no snapshot stored");
             return refuse_snapshot(caller, reason, cx);
         }
@@ -70,6 +75,7 @@ impl<G: Guests, C> Engine<G, C> {
             version: entity.version,
             sequence: entity.last_sequence,
             state,
+            basis: entity.basis,
             needs_batch: entity.last_batch,
             caller,
             scratch: None,
@@ -89,7 +95,7 @@ impl<G: Guests, C> Engine<G, C> {
             );
         }
         let check = self.snapshot_check.as_ref();
-        if check.is_some_and(|check| check.purpose == SnapshotPurpose::Store) {
+        if check.is_some_and(|check| check.purpose != SnapshotPurpose::ReplayCheck) {
             return Some("another snapshot is being checked in this partition; try again");
         }
         if entity.last_sequence == SequenceNumber::default() {
@@ -100,11 +106,11 @@ impl<G: Guests, C> Engine<G, C> {
 
     /// Takes no more snapshots of an entity whose code failed while it took one. Otherwise
     /// each further command would end in that fault and a replay.
-    fn disable_snapshots_of(&mut self, key: EntityKey) {
+    fn disable_snapshots_of(&mut self, key: EntityKey, fault: &GuestFault) {
         let Some(entity) = self.entities.get(key) else { return };
         tracing::warn!(entity = %entity.address, "no more snapshots until the next deployment");
         if let Some(deployed) = self.types.get_mut(&entity.address.entity_type) {
-            deployed.disable_snapshots_of(&entity.address.id);
+            deployed.disable_snapshots_of(&entity.address.id, fault);
         }
     }
 
@@ -114,7 +120,7 @@ impl<G: Guests, C> Engine<G, C> {
         check: SnapshotCheck<G::Entity, C>,
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
-        let SnapshotCheck { address, version, sequence, state, caller, .. } = check;
+        let SnapshotCheck { purpose, address, version, sequence, state, caller, .. } = check;
         let key = self.entities.find_or_add(&address);
         let Some(entity) = self.entities.get_mut(key) else { return };
         // The entity may be deleted by a batch that the store doesn't show yet.
@@ -129,8 +135,9 @@ impl<G: Guests, C> Engine<G, C> {
         // A replay in progress may have started from an older snapshot, and still need the
         // events. The next snapshot drops them.
         let events_needed = matches!(entity.activation, Activation::Replaying(_));
+        // A rebuilt snapshot was compared with nothing, so it doesn't show that the code replays exactly.
         let drop_events_through = retention
-            .filter(|_| !events_needed)
+            .filter(|_| !events_needed && purpose == SnapshotPurpose::Store)
             .map(|kept| SequenceNumber(sequence.get().saturating_sub(kept)))
             .filter(|through| through.get() > 0);
         let bytes = state.len() + address.id.as_str().len();

@@ -13,7 +13,8 @@ use stead_model::{Address, EntityType, SequenceNumber, TypeVersion};
 
 use super::{
     Engine, EngineContext,
-    replay::{self, Replay, ReplayError, ReplayTarget},
+    entities::Basis,
+    replay::{self, ApplyCause, Replay, ReplayError, ReplayTarget},
 };
 use crate::{BatchNumber, EntityRecord, GuestFault, Guests, PlantedBug, Response, StoreReader};
 
@@ -24,6 +25,8 @@ pub enum SnapshotPurpose {
     Store,
     /// To be checked, but not stored; see `replay_check.rs`.
     ReplayCheck,
+    /// To be computed from the events, and stored; see `snapshot_rebuild.rs`.
+    Rebuild,
 }
 
 /// A snapshot that is being checked.
@@ -33,7 +36,10 @@ pub struct SnapshotCheck<E, C> {
     pub version: TypeVersion,
     /// The last event that the snapshot includes.
     pub sequence: SequenceNumber,
+    /// Empty until a rebuild has computed it.
     pub state: Vec<u8>,
+    /// What the entity's state follows from. The second replay starts from the same.
+    pub basis: Basis,
     /// The batch that must be applied before the store has all events.
     pub needs_batch: BatchNumber,
     /// Who requested the snapshot, if anyone.
@@ -52,6 +58,8 @@ enum CheckError {
     Obsolete(&'static str),
     /// The check could not be completed, and the code is not at fault.
     Inconclusive(String),
+    /// The entity is too large or too slow for a limit. Other entities of its type may not be.
+    Limit(String),
     /// The code doesn't replay exactly.
     Mismatch(String),
 }
@@ -60,6 +68,10 @@ impl From<ReplayError> for CheckError {
     fn from(error: ReplayError) -> Self {
         match error {
             ReplayError::Guest(fault) => fault.into(),
+            ReplayError::Apply(failure) => match &failure.cause {
+                ApplyCause::Fault(fault) => Self::of_fault(fault, failure.to_string()),
+                ApplyCause::Refused(_) => Self::Mismatch(failure.to_string()),
+            },
             ReplayError::Incompatible(reason) => Self::Mismatch(reason),
             ReplayError::Store(fault) => Self::Inconclusive(fault.to_string()),
             ReplayError::InstanceDiscarded => {
@@ -71,9 +83,16 @@ impl From<ReplayError> for CheckError {
 
 impl From<GuestFault> for CheckError {
     fn from(fault: GuestFault) -> Self {
+        Self::of_fault(&fault, format!("the second replay failed: {fault}"))
+    }
+}
+
+impl CheckError {
+    fn of_fault(fault: &GuestFault, reason: String) -> Self {
         match fault {
-            GuestFault::Host(reason) => Self::Inconclusive(reason),
-            fault => Self::Mismatch(format!("the second replay failed: {fault}")),
+            GuestFault::Host(_) => Self::Inconclusive(reason),
+            fault if fault.is_limit() => Self::Limit(reason),
+            _ => Self::Mismatch(reason),
         }
     }
 }
@@ -93,7 +112,7 @@ impl<G: Guests, C> Engine<G, C> {
         })
     }
 
-    /// Advances the check by one guest call, and stores the snapshot if it passes.
+    /// Advances the check by one turn, and stores the snapshot if it passes.
     pub(super) fn advance_snapshot_check<S: StoreReader>(
         &mut self,
         cx: &mut EngineContext<'_, G, S, C>,
@@ -101,25 +120,39 @@ impl<G: Guests, C> Engine<G, C> {
         if !self.snapshot_check_is_ready() || !self.has_capacity() {
             return;
         }
-        let Some(mut check) = self.snapshot_check.take() else { return };
-        let result = self.check_snapshot(&mut check, cx);
-        if let Ok(false) = result {
-            self.snapshot_check = Some(check);
-            return;
+        let Some(check) = self.snapshot_check.take() else { return };
+        if let Some(unfinished) = self.advance_check(check, cx) {
+            self.snapshot_check = Some(unfinished);
         }
+    }
+
+    /// Advances a check by one turn. Returns the check unless it has ended.
+    pub(super) fn advance_check<S: StoreReader>(
+        &mut self,
+        mut check: SnapshotCheck<G::Entity, C>,
+        cx: &mut EngineContext<'_, G, S, C>,
+    ) -> Option<SnapshotCheck<G::Entity, C>> {
+        let result = match self.check_snapshot(&mut check, cx) {
+            Ok(false) => return Some(check),
+            result => result,
+        };
         self.discard_scratch(&check);
-        match result {
-            Ok(_) => match check.purpose {
-                SnapshotPurpose::Store => self.store_snapshot(check, cx),
-                SnapshotPurpose::ReplayCheck => {}
-            },
-            Err(CheckError::Obsolete(reason)) => refuse_snapshot(check.caller, reason, cx),
-            Err(CheckError::Inconclusive(reason)) => {
+        match (result, check.purpose) {
+            (Ok(_), SnapshotPurpose::Store) => self.store_snapshot(check, cx),
+            (Ok(_), SnapshotPurpose::ReplayCheck) => {}
+            (Ok(_), SnapshotPurpose::Rebuild) => self.store_rebuilt_snapshot(check, cx),
+            (Err(CheckError::Obsolete(reason)), _) => refuse_snapshot(check.caller, reason, cx),
+            (
+                Err(CheckError::Limit(reason) | CheckError::Mismatch(reason)),
+                SnapshotPurpose::Rebuild,
+            ) => self.rebuild_failed(check, &reason, cx),
+            (Err(CheckError::Inconclusive(reason) | CheckError::Limit(reason)), _) => {
                 tracing::warn!(entity = %check.address, %reason, "no snapshot stored");
                 refuse_snapshot(check.caller, reason, cx);
             }
-            Err(CheckError::Mismatch(reason)) => self.snapshot_mismatch(check, &reason, cx),
+            (Err(CheckError::Mismatch(reason)), _) => self.snapshot_mismatch(check, &reason, cx),
         }
+        None
     }
 
     /// Returns whether the check is complete.
@@ -139,10 +172,20 @@ impl<G: Guests, C> Engine<G, C> {
         if !scratch.is_done() {
             return Ok(false);
         }
-        if !self.config.has_bug(PlantedBug::SnapshotsUnchecked) {
-            let instance = self.instances.get_mut(scratch.instance);
-            let instance = instance.ok_or(ReplayError::InstanceDiscarded)?;
-            compare(cx.guests, instance, &mut scratch.handle, &check.address, &check.state)?;
+        let is_rebuild = check.purpose == SnapshotPurpose::Rebuild;
+        if self.config.has_bug(PlantedBug::SnapshotsUnchecked) && !is_rebuild {
+            return Ok(true);
+        }
+        let instance = self.instances.get_mut(scratch.instance);
+        let instance = instance.ok_or(ReplayError::InstanceDiscarded)?;
+        let from_replay = cx.guests.snapshot(instance, &mut scratch.handle, &check.address)?;
+        if is_rebuild {
+            check_size(&from_replay, self.config.snapshot_bytes_max).map_err(CheckError::Limit)?;
+            check.state.clone_from(&from_replay);
+        }
+        check_restore(cx.guests, instance, &check.address, &check.state)?;
+        if from_replay != check.state {
+            return Err(CheckError::Mismatch("the same events gave other bytes".into()));
         }
         Ok(true)
     }
@@ -179,7 +222,8 @@ impl<G: Guests, C> Engine<G, C> {
         let target = ReplayTarget {
             address: &check.address,
             record,
-            snapshot_at_most: SequenceNumber(check.sequence.get() - 1),
+            snapshot_at_most: check.sequence,
+            snapshot_version: (check.basis != Basis::InheritedSnapshot).then_some(check.version),
             through: check.sequence,
         };
         // If an older snapshot can't be restored, that says nothing about this one.
@@ -188,7 +232,7 @@ impl<G: Guests, C> Engine<G, C> {
         Ok(replay::start(instances, component, instance, &target, ignored_faults, cx)?)
     }
 
-    fn discard_scratch(&mut self, check: &SnapshotCheck<G::Entity, C>) {
+    pub(super) fn discard_scratch(&mut self, check: &SnapshotCheck<G::Entity, C>) {
         if let Some(scratch) = &check.scratch {
             self.instances.discard(scratch.instance);
         }
@@ -233,6 +277,7 @@ impl<G: Guests, C> Engine<G, C> {
         reason: &'static str,
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
+        self.abort_rebuilds_of(entity_type);
         let check = self.snapshot_check.as_ref();
         if check.is_some_and(|check| check.address.entity_type == *entity_type) {
             self.abort_snapshot_check(reason, cx);
@@ -252,24 +297,28 @@ impl<G: Guests, C> Engine<G, C> {
     }
 }
 
-/// Compares a snapshot with that of the replayed entity, and with that of an entity restored
-/// from the snapshot.
-fn compare<G: Guests>(
+/// Fails if a snapshot is too large to be stored.
+pub(super) fn check_size(snapshot: &[u8], bytes_max: usize) -> Result<(), String> {
+    match snapshot.len() {
+        bytes if bytes > bytes_max => {
+            Err(format!("the snapshot has {bytes} bytes; the limit is {bytes_max}"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Compares a snapshot with that of an entity restored from the snapshot.
+fn check_restore<G: Guests>(
     guests: &mut G,
     instance: &mut G::Instance,
-    replayed: &mut G::Entity,
     address: &Address,
     snapshot: &[u8],
 ) -> Result<(), CheckError> {
-    let from_replay = guests.snapshot(instance, replayed, address)?;
     let mut restored = guests.restore(instance, address, snapshot)?.map_err(|reason| {
         CheckError::Mismatch(format!("the code can't restore its own snapshot: {reason}"))
     })?;
     if guests.snapshot(instance, &mut restored, address)? != snapshot {
         return Err(CheckError::Mismatch("a restored snapshot gives other bytes".into()));
-    }
-    if from_replay != snapshot {
-        return Err(CheckError::Mismatch("the same events gave other bytes".into()));
     }
     Ok(())
 }

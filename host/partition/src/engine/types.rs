@@ -8,9 +8,9 @@ use std::{
 use stead_model::{EntityId, EntityRequest, EntityType, Isolation, Operation};
 
 use super::replay_check::ReplayCheckSchedule;
-use crate::{Deployment, Guests, Response};
+use crate::{Deployment, GuestFault, Guests, Response};
 
-/// The most entities of a type that are excluded from snapshots one by one. If more fail,
+/// The most entities of a type that are excluded from snapshots one by one. If more trap,
 /// snapshots are disabled for the type.
 const WITHOUT_SNAPSHOTS_MAX: usize = 1_024;
 
@@ -46,7 +46,11 @@ impl<G: Guests> DeployedType<G> {
     }
 
     /// Takes no more snapshots of an entity.
-    pub fn disable_snapshots_of(&mut self, id: &EntityId) {
+    pub fn disable_snapshots_of(&mut self, id: &EntityId, fault: &GuestFault) {
+        // Large entities must not cost the others their snapshots.
+        if self.without_snapshots.len() >= WITHOUT_SNAPSHOTS_MAX && fault.is_limit() {
+            self.without_snapshots.pop_first();
+        }
         if self.without_snapshots.len() < WITHOUT_SNAPSHOTS_MAX {
             self.without_snapshots.insert(id.clone());
         } else {

@@ -3,7 +3,7 @@
 use stead_model::{RequestId, TimestampMs};
 
 use super::{
-    harness::{Harness, ISOLATED, KEEP_NO_EVENTS, address, deployment, small_replays},
+    harness::{Harness, ISOLATED, KEEP_NO_EVENTS, NEVER, address, deployment, small_replays},
     native_guests::Code,
 };
 use crate::{EngineConfig, Response};
@@ -144,5 +144,40 @@ fn deleted_entity_restarts_at_the_next_sequence() {
         assert_eq!((stored.last, stored.deleted_through, stored.first), (4, 3, first), "{command}");
         harness.restart();
         assert_eq!(harness.state("a"), "9 ");
+    }
+}
+
+#[test]
+fn slow_events_are_replayed_in_small_pieces() {
+    // The second history gets slow at once, so a large piece reaches the time limit first.
+    for (slow_from, applied_max) in [(0, 600), (400, 1_400)] {
+        let mut harness = Harness::with_defaults();
+        harness.execute_command("a", "many", "600");
+        let code = Code { replay_event_ms: (4, slow_from), ..Code::sound() };
+        harness.deploy(deployment(2, code, NEVER));
+        let before = harness.guests.calls().applied_events;
+        let long = harness.query("a");
+        let short = harness.query("b");
+        harness.turn();
+        assert_eq!((harness.reply(short), harness.response(long)), ("0 ".into(), None));
+        harness.settle();
+        assert_eq!(harness.reply(long), "600 ");
+        assert!(harness.guests.calls().applied_events - before <= applied_max);
+    }
+}
+
+#[test]
+fn failed_replay_names_the_event() {
+    let refuses = Code { cannot_apply: Some("old"), ..Code::sound() };
+    for code in [refuses, Code { traps_on: Some("old"), ..Code::sound() }] {
+        let mut harness = Harness::with_defaults();
+        for (name, body) in [("many", "136"), ("say", "old"), ("many", "50")] {
+            harness.execute_command("a", name, body);
+        }
+        harness.deploy(deployment(2, code, NEVER));
+        let failed = harness.query("a");
+        harness.settle();
+        let response = format!("{:?}", harness.response(failed));
+        assert!(response.contains("event 137 (said)"), "{response}");
     }
 }

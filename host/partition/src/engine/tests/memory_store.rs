@@ -8,7 +8,8 @@ use std::{
 
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, Item, Lifecycle, OutcomeItem,
-    RequestId, SequenceNumber, SnapshotItem, SubscriptionCursor, SubscriptionId, TimestampMs,
+    RequestId, SequenceNumber, SnapshotItem, SubscriptionCursor, SubscriptionId, TimerPosition,
+    TimestampMs,
 };
 
 use crate::{
@@ -33,6 +34,7 @@ pub struct MemoryStore {
     pub effects: Rc<RefCell<Vec<PendingEffect>>>,
     /// The timers, by due time. Tests add them.
     pub timers: Rc<RefCell<Vec<DueTimer>>>,
+    pub timers_read: Rc<Cell<usize>>,
     /// The partition's feed. Tests add the events.
     pub feed: Rc<RefCell<Vec<(FeedPosition, FeedEvent)>>>,
     /// A fault to inject: nothing can be read.
@@ -177,6 +179,16 @@ impl StoreReader for MemoryStore {
         if self.next_reply_fails.take() {
             return Err(StoreFault("a reply can't be read".into()));
         }
+        if let RequestId::Timer(id) = request_id {
+            let timers = self.timers.borrow();
+            let is_pending = timers.iter().any(|one| one.address == *address && one.id == **id);
+            return Ok((!is_pending).then(|| RecordedReply {
+                digest: stead_model::RequestDigest::of("", b""),
+                reply: Vec::new(),
+                sequence: SequenceNumber::default(),
+                expires_at: TimestampMs(u64::MAX),
+            }));
+        }
         let entities = self.entities.borrow();
         let reply = entities.get(address).and_then(|stored| stored.replies.get(request_id));
         Ok(reply.cloned())
@@ -195,15 +207,18 @@ impl StoreReader for MemoryStore {
 
     fn due_timers(
         &self,
+        from: &TimerPosition,
         now: TimestampMs,
         count_max: usize,
         _bytes_max: usize,
-    ) -> Result<(Vec<DueTimer>, Option<TimestampMs>), StoreFault> {
+    ) -> Result<(Vec<DueTimer>, Option<TimerPosition>), StoreFault> {
         self.check_damage()?;
         let timers = self.timers.borrow();
+        let timers = &timers[timers.partition_point(|timer| timer.position < *from)..];
         let count = timers.iter().take(count_max).take_while(|timer| timer.id.due <= now).count();
+        self.timers_read.set(self.timers_read.get() + count);
         let (due, later) = timers.split_at(count);
-        Ok((due.to_vec(), later.first().map(|timer| timer.id.due)))
+        Ok((due.to_vec(), later.first().map(|timer| timer.position.clone())))
     }
 
     fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault> {

@@ -13,6 +13,7 @@ mod pipelining;
 mod request_ids;
 mod simulation;
 mod snapshots;
+mod stale_snapshots;
 
 pub(crate) mod harness;
 mod history;

@@ -11,6 +11,9 @@ use stead_model::{Address, Command, Effect, Event, Lifecycle, Outcome, Query, Re
 
 use crate::{GuestFault, Guests};
 
+/// The time limit of a call that applies events.
+const REPLAY_TIMEOUT_MS: u64 = 200;
+
 /// A component: how a version of the code behaves.
 #[derive(Debug, Clone, Default)]
 pub struct Code {
@@ -26,6 +29,12 @@ pub struct Code {
     pub restore_traps: bool,
     /// Events add one more while a command is handled than in a replay.
     pub replay_differs: bool,
+    /// A bug in `apply`: each number counts twice.
+    pub adds_twice: bool,
+    /// The time that each event takes in a replay, once the sum has reached the second number.
+    pub replay_event_ms: (u64, u64),
+    /// Restoring a snapshot with a higher sum exceeds the memory.
+    pub restored_sum_max: Option<u64>,
 }
 
 impl Code {
@@ -118,7 +127,10 @@ impl Instance {
         }
         let state = self.entities.get_mut(&entity).expect("an active entity");
         match event.name.as_str() {
-            "added" => state.sum += text.parse::<u64>().expect("a number"),
+            "added" => {
+                state.sum +=
+                    text.parse::<u64>().expect("a number") << u8::from(self.code.adds_twice);
+            }
             "said" => state.last = text,
             other => panic!("no such event {other}"),
         }
@@ -170,6 +182,10 @@ impl Guests for NativeGuests {
         let (sum, last) = text.split_once(' ').expect("two parts");
         self.calls.borrow_mut().restored += 1;
         let state = State { sum: sum.parse().expect("a number"), last: last.to_owned() };
+        if instance.code.restored_sum_max.is_some_and(|max| state.sum > max) {
+            instance.trapped = true;
+            return Err(GuestFault::Memory("64 MiB".into()));
+        }
         Ok(Ok(instance.add(state)))
     }
 
@@ -182,7 +198,16 @@ impl Guests for NativeGuests {
     ) -> Result<Result<(), String>, GuestFault> {
         instance.assert_usable();
         self.calls.borrow_mut().applied_events += events.len() as u64;
+        let ((event_ms, slow_from), mut took_ms) = (instance.code.replay_event_ms, 0);
         for event in events {
+            if instance.entities[entity].sum >= slow_from {
+                took_ms += event_ms;
+                self.calls.borrow_mut().looped_ms += event_ms;
+            }
+            if took_ms > REPLAY_TIMEOUT_MS {
+                instance.trapped = true;
+                return Err(GuestFault::Deadline(REPLAY_TIMEOUT_MS));
+            }
             if let Err(reason) = instance.apply(*entity, event)? {
                 return Ok(Err(reason));
             }

@@ -251,3 +251,14 @@ fn drain_aborts_the_snapshot_check() {
     harness.change(ServiceChange::Drain);
     assert!(harness.engine.is_idle());
 }
+
+#[test]
+fn check_that_reaches_a_limit_concerns_only_its_entity() {
+    let mut harness = Harness::with_defaults();
+    harness.deploy(deployment(2, Code { restored_sum_max: Some(50), ..Code::sound() }, EVERY_10));
+    harness.execute_command("large", "many", "100");
+    harness.execute_command("small", "many", "10");
+    let counts = ["large", "small"].map(|id| harness.store.get(&address(id)).snapshots.len());
+    assert_eq!(counts, [0, 1]);
+    assert_eq!(harness.engine.counters(&harness.guests).snapshot_mismatches, 0);
+}
