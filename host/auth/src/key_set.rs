@@ -93,7 +93,8 @@ async fn refresh(source: String, state: watch::Sender<LoadedKeys>, reload: Arc<N
 async fn load(source: &str) -> Result<Arc<[PublicKey]>, LoadError> {
     let json =
         if source.starts_with('/') { read_file(source).await? } else { fetch(source).await? };
-    let document: serde_json::Value = serde_json::from_slice(&json)?;
+    let document: serde_json::Value =
+        serde_json::from_str(&stead_model::text_encoding::decode_text(&json)?)?;
     let keys = document
         .get("keys")
         .and_then(|keys| keys.as_array())

@@ -238,10 +238,11 @@ impl Egress {
         let directory =
             directory.ok_or_else(|| unusable_secret(name, "is missing: set egress.secrets"))?;
         let host = request.host().to_ascii_lowercase();
-        let value = tokio::fs::read_to_string(directory.join(&host).join(name)).await;
-        value.map_err(|_| {
+        let value = tokio::fs::read(directory.join(&host).join(name)).await.map_err(|_| {
             unusable_secret(name, &format!("is not in the directory {host} of egress.secrets"))
-        })
+        })?;
+        let text = stead_model::text_encoding::decode_text(&value);
+        Ok(text.map_err(|_| unusable_secret(name, "is neither UTF-8 nor UTF-16"))?.into_owned())
     }
 }
 

@@ -4,7 +4,8 @@
 use std::fmt;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use serde::{Serialize, de::IgnoredAny};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+use stead_model::text_encoding::{is_utf16, without_byte_order_mark};
 
 /// Writes one JSON object, field by field.
 #[derive(Debug)]
@@ -109,8 +110,23 @@ impl From<serde_json::Error> for JsonError {
     }
 }
 
+/// Parses a request's body, which may begin with a byte order mark.
+pub fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, JsonError> {
+    check_not_utf16(bytes)?;
+    Ok(serde_json::from_slice(without_byte_order_mark(bytes))?)
+}
+
+/// The parser would only report an unexpected character.
+fn check_not_utf16(bytes: &[u8]) -> Result<(), JsonError> {
+    match is_utf16(bytes) {
+        true => Err(JsonError { reason: "it is UTF-16, not UTF-8".into(), line: 1, column: 1 }),
+        false => Ok(()),
+    }
+}
+
 /// Checks that bytes are one JSON value.
 pub fn check(bytes: &[u8]) -> Result<(), JsonError> {
+    check_not_utf16(bytes)?;
     // serde_json doesn't check that ignored strings are UTF-8.
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let before = bytes.get(..error.valid_up_to()).unwrap_or_default();
@@ -144,6 +160,14 @@ pub fn is_deeper_than(json: &[u8], depth_max: usize) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn byte_order_mark_is_ignored_and_utf16_is_named() {
+        assert_eq!(parse::<Vec<u8>>(b"\xef\xbb\xbf[1]"), Ok(vec![1]));
+        for error in [parse::<IgnoredAny>(b"\xff\xfe1\0").map(drop), check(b"1\0")] {
+            assert!(error.expect_err("not UTF-8").reason.contains("UTF-16"));
+        }
+    }
 
     #[test]
     fn fields_are_appended_to_an_object() {

@@ -53,8 +53,8 @@ impl Problem {
     }
 
     /// `400` for a body that is not the expected JSON.
-    pub fn unparsable_body(error: serde_json::Error) -> Self {
-        let error = JsonError::from(error);
+    pub fn unparsable_body(error: impl Into<JsonError>) -> Self {
+        let error = error.into();
         Self::malformed_body(format!("the body can't be parsed: {error}"), &error)
     }
 

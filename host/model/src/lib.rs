@@ -33,6 +33,7 @@ mod request;
 mod request_id;
 mod subscription;
 mod subscription_control;
+pub mod text_encoding;
 mod timer;
 mod timestamp;
 pub mod topic;

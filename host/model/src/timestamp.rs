@@ -14,7 +14,7 @@ pub fn format_timestamp(at: TimestampMs) -> String {
 
 /// The text is not a timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("expected a time such as 2026-03-01T00:00:00Z")]
+#[error("expected a date, a time and a time zone, such as 2026-03-01T00:00:00Z")]
 pub struct TimestampError;
 
 /// Parses a timestamp of any time zone.

@@ -1,13 +1,14 @@
 //! Positional arguments that several commands take: an entity's address, and the argument
 //! of a command or query.
 
-use std::io::Read as _;
-
 use bytes::Bytes;
 use http::HeaderValue;
 use stead_model::Address;
 
-use crate::error::CliError;
+use crate::{
+    error::CliError,
+    text_file::{decode, read_all},
+};
 
 /// The maximum size of an argument. It bounds memory; the node's own limit is lower.
 const ARGUMENT_BYTES_MAX: u64 = 64 << 20;
@@ -34,13 +35,15 @@ pub fn argument(
     content_type: Option<&str>,
 ) -> Result<Option<Argument>, CliError> {
     let Some(text) = text else { return Ok(None) };
-    let (body, origin) = match text {
-        "-" => (read_all(std::io::stdin(), "standard input")?, "standard input"),
+    let (mut body, origin) = match text {
+        "-" => {
+            (read_all(std::io::stdin(), "standard input", ARGUMENT_BYTES_MAX)?, "standard input")
+        }
         _ => match text.strip_prefix('@') {
             Some(path) => {
                 let file = std::fs::File::open(path)
                     .map_err(|error| CliError::file("open", path.as_ref(), &error))?;
-                (read_all(file, path)?, path)
+                (read_all(file, path, ARGUMENT_BYTES_MAX)?, path)
             }
             None => (text.as_bytes().to_vec(), "the argument"),
         },
@@ -49,6 +52,7 @@ pub fn argument(
         Some(text) => HeaderValue::from_str(text)
             .map_err(|_| CliError::usage(format!("invalid content type {text:?}")))?,
         None => {
+            body = decode(&body, origin)?.into_bytes();
             check_json(&body, origin)?;
             HeaderValue::from_static("application/json")
         }
@@ -63,18 +67,6 @@ fn check_json(body: &[u8], origin: &str) -> Result<(), CliError> {
             .hint("@FILE reads a file, - reads standard input")
             .hint("for other formats, pass --content-type")
     })
-}
-
-fn read_all(source: impl std::io::Read, origin: &str) -> Result<Vec<u8>, CliError> {
-    let mut bytes = Vec::new();
-    source
-        .take(ARGUMENT_BYTES_MAX + 1)
-        .read_to_end(&mut bytes)
-        .map_err(|error| CliError::file("read", origin.as_ref(), &error))?;
-    if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > ARGUMENT_BYTES_MAX {
-        return Err(CliError::usage(format!("{origin} exceeds {ARGUMENT_BYTES_MAX} bytes")));
-    }
-    Ok(bytes)
 }
 
 #[cfg(test)]
@@ -106,6 +98,8 @@ mod tests {
         std::fs::write(file.path(), "[1]").expect("written");
         let text = format!("@{}", file.path().display());
         assert_eq!(argument(Some(&text), None).expect("valid").expect("an argument").body, "[1]");
+        std::fs::write(file.path(), b"\xff\xfe[\x002\0]\0").expect("written");
+        assert_eq!(argument(Some(&text), None).expect("UTF-16").expect("an argument").body, "[2]");
         let error = argument(Some("@/nonexistent/x"), None).expect_err("no file");
         assert_eq!(error.exit_code, ExitCode::NotFound);
         assert!(error.message.contains("/nonexistent/x"), "{}", error.message);

@@ -1,8 +1,10 @@
 //! The error of a command: a message, hints, and an exit code.
 
-use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
-use crate::exit_code::ExitCode;
+use serde_json::json;
+
+use crate::{exact_json::ExactJson, exit_code::ExitCode};
 
 /// Why a command failed.
 #[derive(Debug)]
@@ -14,7 +16,7 @@ pub struct CliError {
     /// What the user can do, one hint per line.
     pub hints: Vec<String>,
     /// The members of the node's `application/problem+json` response, if there was one.
-    pub problem: Option<Map<String, Value>>,
+    pub problem: Option<BTreeMap<String, ExactJson>>,
     /// Standard output was closed by its reader. That is not reported as an error.
     pub broken_pipe: bool,
 }
@@ -62,17 +64,17 @@ impl CliError {
     }
 
     /// The form in which every error is printed with `--json`.
-    pub fn to_json(&self) -> Value {
-        let mut error = json!({
+    pub fn to_json(&self) -> ExactJson {
+        let mut error = ExactJson::from(json!({
             "kind": self.exit_code.name(),
             "exit": self.exit_code as u8,
             "message": self.message,
             "hints": self.hints,
-        });
-        if let (Some(problem), Some(error)) = (&self.problem, error.as_object_mut()) {
-            error.insert("problem".into(), Value::Object(problem.clone()));
+        }));
+        if let (Some(problem), ExactJson::Object(error)) = (&self.problem, &mut error) {
+            error.insert("problem".into(), ExactJson::Object(problem.clone()));
         }
-        json!({"error": error})
+        ExactJson::object([("error", error)])
     }
 }
 
@@ -101,6 +103,7 @@ mod tests {
     #[test]
     fn json_error_has_kind_exit_message_and_hints() {
         let error = CliError::usage("no").hint("yes").to_json();
+        let error = json!(error);
         assert_eq!(
             error,
             json!({"error": {"kind": "usage", "exit": 2, "message": "no", "hints": ["yes"]}})

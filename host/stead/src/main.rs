@@ -22,6 +22,7 @@ mod client_flags;
 mod commands;
 mod config;
 mod error;
+mod exact_json;
 mod exit_code;
 mod load;
 mod local;
@@ -31,6 +32,7 @@ mod project;
 #[cfg(test)]
 mod released_interface;
 mod runtime;
+mod text_file;
 
 use std::process::ExitCode;
 

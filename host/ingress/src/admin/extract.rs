@@ -123,7 +123,7 @@ pub async fn read_json<T: DeserializeOwned>(
     request: Request,
 ) -> AdminResult<T> {
     let body = read_body(admin, request, admin.options.json_bytes_max).await?;
-    serde_json::from_slice(&body.bytes).map_err(Problem::unparsable_body)
+    crate::json::parse(&body.bytes).map_err(Problem::unparsable_body)
 }
 
 impl AdminInner {

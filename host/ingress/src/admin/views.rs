@@ -42,8 +42,9 @@ pub async fn deploy(
     request: Request,
 ) -> AdminResult<Json<Deployed>> {
     let body = read_body(&admin, request, admin.options.json_bytes_max).await?;
-    let sql = String::from_utf8(body.bytes.to_vec())
-        .map_err(|_| Problem::bad_request("malformed-body", "the file is not UTF-8"))?;
+    let sql = stead_model::text_encoding::decode_text(&body.bytes)
+        .map_err(|error| Problem::bad_request("malformed-body", error.to_string()))?
+        .into_owned();
     let deployed = admin.service.deploy_view(name, sql).await;
     let version = deployed.map_err(service_errors::view_problem)?;
     Ok(Json(Deployed { version }))

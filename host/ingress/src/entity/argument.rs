@@ -1,6 +1,7 @@
 //! Builds an operation's argument from the path, the query string and the body.
 
 use bytes::Bytes;
+use stead_model::text_encoding::without_byte_order_mark;
 
 use super::type_entry::{OperationEntry, OperationKind};
 use crate::{
@@ -20,6 +21,14 @@ pub fn build(
     query: Option<&str>,
     body: BufferedBody,
 ) -> Result<BufferedBody, Problem> {
+    let unmarked = without_byte_order_mark(&body.bytes);
+    let body = match operation.takes_json && unmarked.len() < body.bytes.len() {
+        true => {
+            let unmarked = body.bytes.slice_ref(unmarked);
+            body.with_bytes(unmarked)
+        }
+        false => body,
+    };
     let argument = combine(operation, path_fields, query, body)?;
     let may_be_parsed = operation.takes_json || operation.request_type.is_empty();
     if may_be_parsed && json::is_deeper_than(&argument.bytes, DEPTH_MAX) {

@@ -160,7 +160,7 @@ fn parse<T: Default + DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     if body.is_empty() {
         return Ok(T::default());
     }
-    serde_json::from_slice(body).map_err(Problem::unparsable_body)
+    crate::json::parse(body).map_err(Problem::unparsable_body)
 }
 
 fn malformed(detail: String) -> Problem {

@@ -3,10 +3,15 @@
 use std::{collections::BTreeMap, path::Path};
 
 use serde::{Deserialize, Deserializer};
-use serde_json::Value;
 use stead_model::{Event, Lifecycle, Principal, Sender};
 
-use crate::error::CliError;
+use crate::{
+    error::CliError,
+    exact_json::ExactJson,
+    text_file::{has_extension, read_text},
+};
+
+const FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// Requests to one entity, with their expected results.
 #[derive(Deserialize)]
@@ -31,21 +36,21 @@ pub struct CaseStep {
     /// The name of the command or query.
     pub when: String,
     #[serde(default, deserialize_with = "present")]
-    body: Option<Value>,
+    body: Option<ExactJson>,
     /// A body that isn't JSON.
     body_text: Option<String>,
     sender: Option<StepSender>,
     /// The claims of the caller's token.
-    claims: Option<serde_json::Map<String, Value>>,
+    claims: Option<BTreeMap<String, ExactJson>>,
     /// The time from this step on.
     pub now_ms: Option<u64>,
-    pub events: Option<Value>,
-    pub effects: Option<Value>,
+    pub events: Option<ExactJson>,
+    pub effects: Option<ExactJson>,
     #[serde(default, deserialize_with = "present")]
-    pub reply: Option<Value>,
+    pub reply: Option<ExactJson>,
     pub lifecycle: Option<Lifecycle>,
     /// Some members of the rejection.
-    pub rejection: Option<BTreeMap<String, Value>>,
+    pub rejection: Option<BTreeMap<String, ExactJson>>,
     /// A part of the fault's text.
     pub fault: Option<String>,
 }
@@ -61,20 +66,24 @@ enum StepSender {
 
 /// An event, written as `{"name": body}`. `null` is an empty body.
 #[derive(Deserialize)]
-#[serde(try_from = "BTreeMap<String, Value>")]
+#[serde(try_from = "BTreeMap<String, ExactJson>")]
 pub struct GivenEvent(pub Event);
 
-impl TryFrom<BTreeMap<String, Value>> for GivenEvent {
+impl TryFrom<BTreeMap<String, ExactJson>> for GivenEvent {
     type Error = &'static str;
 
-    fn try_from(mut members: BTreeMap<String, Value>) -> Result<Self, Self::Error> {
+    fn try_from(mut members: BTreeMap<String, ExactJson>) -> Result<Self, Self::Error> {
         let (name, body) = members
             .pop_first()
             .filter(|_| members.is_empty())
             .ok_or(r#"an event has the form {"name": body}"#)?;
         Ok(Self(Event {
             name,
-            body: if body.is_null() { Vec::new() } else { body.to_string().into() },
+            body: if matches!(body, ExactJson::Null) {
+                Vec::new()
+            } else {
+                body.to_string().into()
+            },
         }))
     }
 }
@@ -106,14 +115,14 @@ impl Case {
 impl CaseStep {
     pub fn principal(&self) -> Option<std::sync::Arc<Principal>> {
         let claims = self.claims.clone()?;
-        let subject = claims.get("sub").and_then(Value::as_str).unwrap_or("test").into();
-        Some(Principal { subject, claims: Value::Object(claims).to_string() }.into())
+        let subject = claims.get("sub").and_then(ExactJson::as_str).unwrap_or("test").into();
+        Some(Principal { subject, claims: ExactJson::Object(claims).to_string() }.into())
     }
 
     pub fn body(&self) -> Vec<u8> {
         self.body
             .as_ref()
-            .map(Value::to_string)
+            .map(ExactJson::to_string)
             .or_else(|| self.body_text.clone())
             .unwrap_or_default()
             .into()
@@ -130,8 +139,8 @@ impl CaseStep {
 }
 
 /// Distinguishes `null` from a missing member.
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(deserializer).map(Some)
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<ExactJson>, D::Error> {
+    ExactJson::deserialize(deserializer).map(Some)
 }
 
 /// Reads a file with a list of cases, or all JSON files of a directory.
@@ -141,15 +150,13 @@ pub fn read(path: &Path) -> Result<Vec<Case>, CliError> {
         files = entries
             .flatten()
             .map(|entry| entry.path())
-            .filter(|path| path.extension().is_some_and(|of| of == "json"))
+            .filter(|path| has_extension(path, "json"))
             .collect();
         files.sort();
     }
     let mut cases = Vec::new();
     for path in files {
-        let file =
-            std::fs::File::open(&path).map_err(|error| CliError::file("read", &path, &error))?;
-        let parsed = serde_json::from_reader::<_, Vec<Case>>(std::io::BufReader::new(file));
+        let parsed = serde_json::from_str::<Vec<Case>>(&read_text(&path, FILE_BYTES_MAX)?);
         cases.extend(
             parsed.map_err(|error| CliError::usage(format!("{}: {error}", path.display())))?,
         );

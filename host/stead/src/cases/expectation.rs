@@ -1,10 +1,11 @@
 //! Compares the result of a request with what its step expects.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use stead_model::{AddressError, Outcome, Rejection};
 use stead_sandbox::SandboxFault;
 
 use super::case::CaseStep;
+use crate::exact_json::ExactJson;
 
 /// Matches every value.
 const WILDCARD: &str = "<any>";
@@ -48,15 +49,19 @@ pub fn check(step: &CaseStep, result: &StepResult) -> Result<(), CaseFailure> {
     }
     let nothing = Outcome::default();
     let outcome = result.iter().flatten().next().unwrap_or(&nothing);
-    let events = outcome.events.iter().map(|event| json!({&event.name: parse(&event.body)}));
-    let effects = outcome.effects.iter().map(|effect| json!({&effect.kind: parse(&effect.body)}));
-    compare("events", step.events.as_ref(), &events.collect())?;
-    compare("effects", step.effects.as_ref(), &effects.collect())?;
+    let events =
+        outcome.events.iter().map(|event| ExactJson::object([(&event.name, parse(&event.body))]));
+    let effects = outcome
+        .effects
+        .iter()
+        .map(|effect| ExactJson::object([(&effect.kind, parse(&effect.body))]));
+    compare("events", step.events.as_ref(), &ExactJson::Array(events.collect()))?;
+    compare("effects", step.effects.as_ref(), &ExactJson::Array(effects.collect()))?;
     compare("reply", step.reply.as_ref(), &parse(&outcome.reply))?;
     compare(
         "lifecycle",
-        step.lifecycle.map(|lifecycle| json!(lifecycle)).as_ref(),
-        &json!(outcome.lifecycle),
+        step.lifecycle.map(|lifecycle| json!(lifecycle).into()).as_ref(),
+        &json!(outcome.lifecycle).into(),
     )
 }
 
@@ -78,18 +83,27 @@ pub fn check_text(
 
 fn check_rejection(step: &CaseStep, rejection: Option<&Rejection>) -> Result<(), CaseFailure> {
     let found = rejection.map(|Rejection { status, code, message, details }| {
-        json!({"status": status, "code": code, "message": message, "details": details.as_deref().map(parse)})
+        ExactJson::object([
+            ("status", json!(status).into()),
+            ("code", json!(code).into()),
+            ("message", json!(message).into()),
+            ("details", details.as_deref().map(parse).unwrap_or_default()),
+        ])
     });
     let expected = step.rejection.clone().map(|mut members| {
         for name in ["status", "code", "message", "details"] {
-            members.entry(name.into()).or_insert(json!(WILDCARD));
+            members.entry(name.into()).or_insert(json!(WILDCARD).into());
         }
-        members
+        ExactJson::Object(members)
     });
-    compare("rejection", Some(&json!(expected)), &json!(found))
+    compare("rejection", Some(&expected.unwrap_or_default()), &found.unwrap_or_default())
 }
 
-fn compare(what: &'static str, expected: Option<&Value>, found: &Value) -> Result<(), CaseFailure> {
+fn compare(
+    what: &'static str,
+    expected: Option<&ExactJson>,
+    found: &ExactJson,
+) -> Result<(), CaseFailure> {
     match expected.filter(|expected| !matches(expected, found)) {
         Some(expected) => Err(CaseFailure::Mismatch {
             what,
@@ -100,30 +114,64 @@ fn compare(what: &'static str, expected: Option<&Value>, found: &Value) -> Resul
     }
 }
 
-fn matches(expected: &Value, found: &Value) -> bool {
+fn matches(expected: &ExactJson, found: &ExactJson) -> bool {
     match (expected, found) {
-        (Value::Array(expected), Value::Array(found)) => {
+        (ExactJson::Array(expected), ExactJson::Array(found)) => {
             expected.len() == found.len()
                 && expected.iter().zip(found).all(|(expected, found)| matches(expected, found))
         }
-        (Value::Object(expected), Value::Object(found)) => {
+        (ExactJson::Object(expected), ExactJson::Object(found)) => {
             expected.len() == found.len()
                 && expected.iter().all(|(name, expected)| {
                     found.get(name).is_some_and(|found| matches(expected, found))
                 })
         }
-        // Some languages write the fraction 1.0 as 1.
-        (Value::Number(expected), Value::Number(found)) if expected.is_f64() => {
-            expected.as_f64() == found.as_f64()
+        (ExactJson::Text(expected), ExactJson::Text(found)) => {
+            number_matches(expected.get(), found.get())
         }
-        _ => expected == WILDCARD || expected == found,
+        _ => expected.as_str() == Some(WILDCARD) || expected.to_string() == found.to_string(),
     }
 }
 
+/// An integer must have the same digits. Languages write a fraction in their own ways, such as 1.0 as 1.
+fn number_matches(expected: &str, found: &str) -> bool {
+    let as_fraction = |text: &str| text.parse::<f64>().ok().filter(|number| number.is_finite());
+    let is_fraction = |text: &str| text.contains(['.', 'e', 'E']);
+    let exceeds_64_bits = expected.parse::<u64>().is_err() && expected.parse::<i64>().is_err();
+    // Some languages write the floating-point number 10^21 as 1e+21.
+    let is_approximate = is_fraction(expected) || exceeds_64_bits && is_fraction(found);
+    expected == found
+        || is_approximate
+            && as_fraction(expected).is_some_and(|one| Some(one) == as_fraction(found))
+}
+
 /// An empty body is `null`, and a body that isn't JSON is a string.
-fn parse(body: &[u8]) -> Value {
+fn parse(body: &[u8]) -> ExactJson {
     match body {
-        [] => Value::Null,
-        _ => serde_json::from_slice(body).unwrap_or_else(|_| String::from_utf8_lossy(body).into()),
+        [] => ExactJson::Null,
+        _ => serde_json::from_slice(body)
+            .unwrap_or_else(|_| ExactJson::String(String::from_utf8_lossy(body).into())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn integers_are_compared_by_their_digits() {
+        for (expected, found, is_match) in [
+            ("[18446744073709551617]", "[18446744073709551617]", true),
+            ("[18446744073709551617]", "[18446744073709551616]", false),
+            ("9007199254740993", "9007199254740992", false),
+            ("1000000000000000000000", "1e+21", true),
+            ("1.0", "1", true),
+            ("1", "1.0", false),
+            ("1", "\"1\"", false),
+            ("\"<any>\"", "1e999", true),
+        ] {
+            let matched = matches(&parse(expected.as_bytes()), &parse(found.as_bytes()));
+            assert_eq!(matched, is_match, "{expected} {found}");
+        }
     }
 }

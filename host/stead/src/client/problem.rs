@@ -1,11 +1,10 @@
 //! Error responses of a node: `application/problem+json`.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use http::{HeaderMap, StatusCode, header};
-use serde_json::{Map, Value};
 
-use crate::{error::CliError, exit_code::ExitCode, output::escape_controls};
+use crate::{error::CliError, exact_json::ExactJson, exit_code::ExitCode, output::escape_controls};
 
 /// Members that the error message or a hint already shows.
 const SHOWN_MEMBERS: [&str; 8] =
@@ -18,7 +17,7 @@ const TEXT_CHARS_MAX: usize = 500;
 pub struct Problem {
     status: StatusCode,
     /// All members of the JSON object. Empty if the response is not JSON.
-    members: Map<String, Value>,
+    members: BTreeMap<String, ExactJson>,
     /// The start of the response if it is not JSON.
     text: String,
     /// The value of `Retry-After`.
@@ -33,21 +32,21 @@ impl Problem {
             .and_then(|value| value.to_str().ok()?.trim().parse().ok())
             .map(Duration::from_secs);
         match serde_json::from_slice(body) {
-            Ok(Value::Object(members)) => {
+            Ok(ExactJson::Object(members)) => {
                 Self { status, members, text: String::new(), retry_after }
             }
             _ => {
                 let text = String::from_utf8_lossy(body).chars().take(TEXT_CHARS_MAX).collect();
-                Self { status, members: Map::new(), text, retry_after }
+                Self { status, members: BTreeMap::new(), text, retry_after }
             }
         }
     }
 
     /// Creates a problem that was reported within a response.
-    pub fn from_members(members: Map<String, Value>) -> Self {
+    pub fn from_members(members: BTreeMap<String, ExactJson>) -> Self {
         let status = members
             .get("status")
-            .and_then(Value::as_u64)
+            .and_then(ExactJson::as_u64)
             .and_then(|status| u16::try_from(status).ok())
             .and_then(|status| StatusCode::from_u16(status).ok())
             .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -162,11 +161,11 @@ impl Problem {
     }
 }
 
-fn member_text(value: &Value) -> String {
+fn member_text(value: &ExactJson) -> String {
     match value {
-        Value::String(text) => text.clone(),
-        Value::Array(items) if items.iter().all(Value::is_string) => {
-            items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(", ")
+        ExactJson::String(text) => text.clone(),
+        ExactJson::Array(items) if items.iter().all(|item| item.as_str().is_some()) => {
+            items.iter().filter_map(ExactJson::as_str).collect::<Vec<_>>().join(", ")
         }
         other => other.to_string(),
     }
@@ -174,7 +173,7 @@ fn member_text(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -222,7 +221,15 @@ mod tests {
         let error = error(422, &body, None);
         assert_eq!(error.message, "cart/42 add-item: rejected (out-of-stock): there are 3 left");
         assert_eq!(error.hints, ["details: {\"left\":3}"]);
-        assert_eq!(error.to_json()["error"]["problem"], body);
+        assert_eq!(json!(error.to_json())["error"]["problem"], body);
+    }
+
+    #[test]
+    fn details_keep_their_digits() {
+        let body = br#"{"details":12345678901234567.89}"#;
+        let error = Problem::read(StatusCode::CONFLICT, &HeaderMap::new(), body).into_error("a");
+        assert_eq!(error.hints, ["details: 12345678901234567.89"]);
+        assert!(error.to_json().to_string().contains("12345678901234567.89"));
     }
 
     #[test]

@@ -16,6 +16,7 @@ use crate::{
         Component, DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, build, deploy,
         example_calls, fetch_deployed_type, read_component, read_manifest,
     },
+    text_file::has_extension,
 };
 
 /// Deploy an entity type, a view or a topic.
@@ -52,7 +53,7 @@ pub struct Args {
 /// Finds or builds the component, uploads it and deploys it.
 pub async fn run(args: &Args) -> Result<(), CliError> {
     let session = args.client.open()?;
-    if args.path.extension().is_some_and(|extension| extension == "sql") {
+    if has_extension(&args.path, "sql") {
         if args.entity_type.is_some() || args.manifest.is_some() || args.must_build() {
             return Err(CliError::usage("--type, --manifest and --build are for entity types"));
         }

@@ -1,10 +1,12 @@
 //! Prints the reply to a command or query.
 
+use std::collections::BTreeMap;
+
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::{HeaderName, header};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
-use crate::{client::Response, error::CliError, output::Screen};
+use crate::{client::Response, error::CliError, exact_json::ExactJson, output::Screen};
 
 /// The request header with the caller's deadline in milliseconds.
 pub const DEADLINE_MS: HeaderName = HeaderName::from_static("stead-deadline-ms");
@@ -15,10 +17,10 @@ pub fn print_reply(screen: &Screen, response: &Response) -> Result<(), CliError>
     if screen.json {
         return screen.json(&to_json(response));
     }
-    if let Ok(value) = serde_json::from_slice::<Value>(&response.body) {
-        screen.line(format_args!("{value:#}"))?;
+    if let Some(value) = ExactJson::parse(&response.body) {
+        screen.json(&format_args!("{value:#}"))?;
     } else if !response.body.is_empty() {
-        screen.raw(&response.body)?;
+        screen.bytes(&response.body)?;
     }
     let mut metadata = Vec::new();
     if let Some(sequence) = response.header("stead-sequence") {
@@ -40,27 +42,26 @@ fn is_replayed(response: &Response) -> bool {
     response.header("stead-replayed") == Some("true")
 }
 
-fn to_json(response: &Response) -> Value {
-    let mut document = Map::new();
+fn to_json(response: &Response) -> ExactJson {
+    let mut document = BTreeMap::new();
     let is_json = response
         .header(header::CONTENT_TYPE.as_str())
         .is_some_and(|kind| kind.starts_with("application/json") || kind.contains("+json"));
-    let parsed = is_json.then(|| serde_json::from_slice(&response.body).ok()).flatten();
+    let parsed = is_json.then(|| ExactJson::parse(&response.body)).flatten();
     match parsed {
         Some(value) => document.insert("reply".into(), value),
-        None if response.body.is_empty() => document.insert("reply".into(), Value::Null),
-        None => {
-            document.insert("reply-base64".into(), json!(BASE64_STANDARD.encode(&response.body)))
-        }
+        None if response.body.is_empty() => document.insert("reply".into(), ExactJson::Null),
+        None => document
+            .insert("reply-base64".into(), json!(BASE64_STANDARD.encode(&response.body)).into()),
     };
     if let Some(sequence) =
         response.header("stead-sequence").and_then(|text| text.parse::<u64>().ok())
     {
-        document.insert("sequence".into(), json!(sequence));
-        document.insert("replayed".into(), json!(is_replayed(response)));
+        document.insert("sequence".into(), json!(sequence).into());
+        document.insert("replayed".into(), json!(is_replayed(response)).into());
     }
     if let Some(id) = response.header("stead-request-id") {
-        document.insert("request-id".into(), json!(id));
+        document.insert("request-id".into(), json!(id).into());
     }
-    Value::Object(document)
+    ExactJson::Object(document)
 }

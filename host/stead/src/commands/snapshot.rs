@@ -1,7 +1,6 @@
 //! `stead snapshot`: shows the newest snapshot of an entity, or takes one.
 
 use http::Method;
-use serde_json::Value;
 use stead_model::{Address, TimestampMs};
 
 use crate::{
@@ -9,6 +8,7 @@ use crate::{
     client::{Request, entity_path},
     client_flags::ClientFlags,
     error::CliError,
+    exact_json::ExactJson,
     output::format_timestamp,
 };
 
@@ -31,7 +31,7 @@ struct Snapshot {
     sequence: u64,
     version: u32,
     stored_at: TimestampMs,
-    state: Option<Value>,
+    state: Option<ExactJson>,
     state_base64: Option<String>,
 }
 
@@ -64,7 +64,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         format_timestamp(snapshot.stored_at)
     ));
     match (snapshot.state, snapshot.state_base64) {
-        (Some(state), _) => screen.line(format_args!("{state:#}")),
+        (Some(state), _) => screen.json(&format_args!("{state:#}")),
         (None, Some(base64)) => {
             screen.detail("the state is not JSON; shown in base64");
             screen.line(base64)

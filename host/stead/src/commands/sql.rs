@@ -6,7 +6,7 @@ use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, Visitor},
 };
-use serde_json::{Value, json};
+use serde_json::json;
 use stead_model::ViewName;
 
 use super::views;
@@ -14,6 +14,7 @@ use crate::{
     client::Request,
     client_flags::ClientFlags,
     error::CliError,
+    exact_json::ExactJson,
     output::{Table, format_count},
 };
 
@@ -35,7 +36,7 @@ pub struct Args {
 }
 
 /// A row with its columns in order.
-struct Row(Vec<(String, Value)>);
+struct Row(Vec<(String, ExactJson)>);
 
 /// Runs the statement, and prints the rows.
 pub async fn run(args: &Args) -> Result<(), CliError> {
@@ -53,8 +54,8 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         let mut table = Table::with_columns(first.iter().map(|(name, _)| name.clone()));
         for Row(columns) in &rows {
             table.add_cells(columns.iter().map(|(_, value)| match value {
-                Value::String(text) => text.clone(),
-                Value::Null => String::new(),
+                ExactJson::String(text) => text.clone(),
+                ExactJson::Null => String::new(),
                 value => value.to_string(),
             }));
         }

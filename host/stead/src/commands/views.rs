@@ -13,7 +13,11 @@ use crate::{
     client_flags::{ClientFlags, Session},
     error::CliError,
     output::{Table, escape_controls, format_count, spinner},
+    text_file::read_text,
 };
+
+/// Bounds memory; the node's own limit is lower.
+const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// How long a deployment waits until the view is built.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -90,8 +94,7 @@ pub async fn deploy(file: &Path, session: &Session) -> Result<(), CliError> {
     let name = ViewName::new(&name).map_err(|error| {
         CliError::usage(format!("{}: {error}", file.display())).hint("rename the file")
     })?;
-    let sql = std::fs::read_to_string(file)
-        .map_err(|error| CliError::failed(format!("could not read {}: {error}", file.display())))?;
+    let sql = read_text(file, FILE_BYTES_MAX).map_err(|error| CliError::failed(error.message))?;
     let action = format!("deploying the view {name} from {}", file.display());
     let request = Request::new(Method::PUT, path(&name))
         .body(HeaderValue::from_static("application/sql"), sql);

@@ -11,6 +11,7 @@ use super::{
     suggestion::{closest, for_setting},
     value::{InvalidValue, TomlType},
 };
+use crate::{exit_code::ExitCode, text_file::read_text};
 
 /// The file that is read if no other is named. It may be missing.
 const DEFAULT_FILE: &str = "stead.toml";
@@ -21,19 +22,11 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// was named.
 pub fn read(named: Option<&Path>) -> Result<Option<(PathBuf, String)>, InvalidValue> {
     let path = named.unwrap_or(Path::new(DEFAULT_FILE));
-    let could_not_read = |error| format!("could not read {}: {error}", path.display());
-    match std::fs::metadata(path) {
-        Ok(metadata) if metadata.len() > FILE_BYTES_MAX => {
-            return Err(format!("{} exceeds {FILE_BYTES_MAX} bytes", path.display()).into());
-        }
-        Ok(_) => {}
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound && named.is_none() => {
-            return Ok(None);
-        }
-        Err(error) => return Err(could_not_read(error).into()),
+    match read_text(path, FILE_BYTES_MAX) {
+        Ok(text) => Ok(Some((path.to_owned(), text))),
+        Err(error) if error.exit_code == ExitCode::NotFound && named.is_none() => Ok(None),
+        Err(error) => Err(error.message.into()),
     }
-    let text = std::fs::read_to_string(path).map_err(could_not_read)?;
-    Ok(Some((path.to_owned(), text)))
 }
 
 /// Applies all settings of a file. Errors are collected, each with its line.

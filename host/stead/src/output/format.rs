@@ -44,13 +44,31 @@ pub fn list_nodes<'a>(names: impl Iterator<Item = &'a str>) -> String {
 pub fn escape_controls(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
-        if c.is_control() && c != '\n' && c != '\t' {
+        if is_control(c) && c != '\n' {
             escaped.extend(c.escape_default());
         } else {
             escaped.push(c);
         }
     }
     escaped
+}
+
+/// Escapes the control characters that JSON allows in strings. The value stays the same.
+pub(super) fn escape_json_controls(json: &str) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for c in json.chars() {
+        if is_control(c) && !c.is_ascii_whitespace() {
+            escaped.push_str(&format!("\\u{:04x}", u32::from(c)));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
+}
+
+/// Whether a character can begin a line, command a terminal, or reverse the text after it.
+pub fn is_control(c: char) -> bool {
+    c.is_control() && c != '\t' || matches!(c, '\u{2028}' | '\u{2029}' | '\u{202d}' | '\u{202e}')
 }
 
 #[cfg(test)]
@@ -71,5 +89,8 @@ mod tests {
     #[test]
     fn control_characters_are_escaped_except_line_breaks() {
         assert_eq!(escape_controls("a\x1b[31mb\r\nc"), "a\\u{1b}[31mb\\r\nc");
+        let harmless = "é\t\"שלום\" \\ 👩\u{200d}🚀";
+        assert_eq!(escape_controls(harmless), harmless);
+        assert_eq!(escape_json_controls("[\n\"\u{9b}é\"]"), "[\n\"\\u009bé\"]");
     }
 }

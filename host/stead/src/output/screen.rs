@@ -5,9 +5,7 @@ use std::{
     io::{IsTerminal as _, Write as _},
 };
 
-use serde_json::Value;
-
-use super::Table;
+use super::{Table, escape_controls, format::escape_json_controls};
 use crate::error::CliError;
 
 /// Standard output and standard error, with the formats they support.
@@ -36,7 +34,7 @@ impl Screen {
 
     /// Prints a line of the result.
     pub fn line(&self, text: impl fmt::Display) -> Result<(), CliError> {
-        self.raw(format!("{text}\n").as_bytes())
+        self.raw(format!("{}\n", escape_controls(&text.to_string())).as_bytes())
     }
 
     /// Prints a part of the result, unchanged.
@@ -50,42 +48,45 @@ impl Screen {
     }
 
     /// Prints the result as one line of JSON.
-    pub fn json(&self, value: &Value) -> Result<(), CliError> {
-        self.line(value)
+    pub fn json(&self, value: &impl fmt::Display) -> Result<(), CliError> {
+        self.document(value.to_string().as_bytes())
     }
 
     /// Prints a node's JSON response, unchanged.
     pub fn document(&self, body: &[u8]) -> Result<(), CliError> {
-        self.raw(body)?;
+        match std::io::stdout().is_terminal() {
+            true => self.raw(escape_json_controls(&String::from_utf8_lossy(body)).as_bytes())?,
+            false => self.raw(body)?,
+        }
         if body.ends_with(b"\n") { Ok(()) } else { self.raw(b"\n") }
+    }
+
+    /// Prints an entity's bytes: unchanged to a file or a program, and as text to a terminal.
+    pub fn bytes(&self, bytes: &[u8]) -> Result<(), CliError> {
+        match std::io::stdout().is_terminal() {
+            true => self.raw(escape_controls(&String::from_utf8_lossy(bytes)).as_bytes()),
+            false => self.raw(bytes),
+        }
     }
 
     /// Prints a table of the result.
     pub fn table(&self, table: &Table) -> Result<(), CliError> {
-        self.line(table.render(self.stdout_color))
+        self.raw(format!("{}\n", table.render(self.stdout_color)).as_bytes())
     }
 
     /// Prints a message. Errors are ignored: standard error may be closed.
     pub fn note(&self, text: impl fmt::Display) {
-        let _ = writeln!(std::io::stderr().lock(), "{text}");
+        write_stderr(&escape_controls(&text.to_string()));
     }
 
     /// Prints a less important message, dimmed.
     pub fn detail(&self, text: impl fmt::Display) {
-        if self.stderr_color {
-            self.note(format_args!("\x1b[2m{text}\x1b[0m"));
-        } else {
-            self.note(text);
-        }
+        write_stderr(&self.styled("2", text));
     }
 
     /// Prints a message in green.
     pub fn success(&self, text: impl fmt::Display) {
-        if self.stderr_color {
-            self.note(format_args!("\x1b[32m{text}\x1b[0m"));
-        } else {
-            self.note(text);
-        }
+        write_stderr(&self.styled("32", text));
     }
 
     /// Prints a warning.
@@ -96,7 +97,7 @@ impl Screen {
     /// Prints an error with its hints.
     pub fn error(&self, error: &CliError) {
         if self.json {
-            self.note(error.to_json());
+            write_stderr(&escape_json_controls(&error.to_json().to_string()));
             return;
         }
         self.labelled("31", "error: ", &error.message);
@@ -106,10 +107,18 @@ impl Screen {
     }
 
     fn labelled(&self, color: &str, label: &str, text: impl fmt::Display) {
-        if self.stderr_color {
-            self.note(format_args!("\x1b[1;{color}m{label}\x1b[0m{text}"));
-        } else {
-            self.note(format_args!("{label}{text}"));
-        }
+        // Further lines are indented, so that none passes for a message of its own.
+        let text = escape_controls(&text.to_string()).replace('\n', "\n  ");
+        write_stderr(&format!("{}{text}", self.styled(&format!("1;{color}"), label)));
     }
+
+    fn styled(&self, style: &str, text: impl fmt::Display) -> String {
+        let text = escape_controls(&text.to_string());
+        if self.stderr_color { format!("\x1b[{style}m{text}\x1b[0m") } else { text }
+    }
+}
+
+/// If standard error is closed, nobody can be told.
+fn write_stderr(line: &str) {
+    let _ = writeln!(std::io::stderr().lock(), "{line}");
 }

@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
+use serde::Deserialize as _;
 use stead_model::{EntityType, Manifest};
+use toml::de::{DeTable, DeValue, Deserializer};
 
-use crate::error::CliError;
+use crate::{error::CliError, text_file::read_text};
 
 /// The file name of the manifest in a project.
 pub const MANIFEST_FILE: &str = "entity.toml";
@@ -19,13 +21,7 @@ struct ManifestError {
 
 /// Reads a manifest. `name` replaces the type's name in the file, which can then be missing.
 pub fn read_manifest(path: &Path, name: Option<&EntityType>) -> Result<Manifest, CliError> {
-    let size = std::fs::metadata(path).map_err(|error| CliError::file("read", path, &error))?.len();
-    if size > MANIFEST_BYTES_MAX {
-        let path = path.display();
-        return Err(CliError::usage(format!("{path} exceeds {MANIFEST_BYTES_MAX} bytes")));
-    }
-    let text =
-        std::fs::read_to_string(path).map_err(|error| CliError::file("read", path, &error))?;
+    let text = read_text(path, MANIFEST_BYTES_MAX)?;
     parse(&text, name).map_err(|ManifestError { line, reason }| {
         let line = line.map_or(String::new(), |line| format!(":{line}"));
         CliError::usage(format!("{}{line}: {reason}", path.display()))
@@ -41,7 +37,11 @@ fn parse(text: &str, name: Option<&EntityType>) -> Result<Manifest, ManifestErro
         }
         _ => (text, 0),
     };
-    let mut manifest: Manifest = toml::from_str(text).map_err(|error| ManifestError {
+    let parsed = DeTable::parse(text).and_then(|mut table| {
+        table.get_mut().iter_mut().for_each(|(_, value)| dates_to_strings(value.get_mut()));
+        Manifest::deserialize(Deserializer::from(table))
+    });
+    let mut manifest = parsed.map_err(|error| ManifestError {
         line: error.span().map(|span| {
             let breaks = text.bytes().take(span.start).filter(|byte| *byte == b'\n').count();
             (breaks + 1).saturating_sub(added_lines).max(1)
@@ -52,6 +52,18 @@ fn parse(text: &str, name: Option<&EntityType>) -> Result<Manifest, ManifestErro
         manifest.entity_type = name.clone();
     }
     Ok(manifest)
+}
+
+/// TOML has dates without quotes. A manifest has them as strings, as in JSON.
+fn dates_to_strings(value: &mut DeValue<'_>) {
+    match value {
+        DeValue::Datetime(date) => *value = DeValue::String(date.to_string().into()),
+        DeValue::Array(items) => items.iter_mut().for_each(|item| dates_to_strings(item.get_mut())),
+        DeValue::Table(table) => {
+            table.iter_mut().for_each(|(_, value)| dates_to_strings(value.get_mut()));
+        }
+        DeValue::String(_) | DeValue::Integer(_) | DeValue::Float(_) | DeValue::Boolean(_) => {}
+    }
 }
 
 fn has_type(text: &str) -> bool {
@@ -94,6 +106,23 @@ mod tests {
         assert_eq!((manifests.len(), manifests[0].webhooks.len()), (2, 1));
         assert!(manifests[0].allows_host("shipping.example.com"));
         assert_eq!(manifests[1].public_events.len(), 2);
+    }
+
+    #[test]
+    fn dates_need_no_quotes_but_a_time_zone() {
+        let text = |since| format!("[consumer-groups.g]\nevents = [\"e\"]\nsince = {since}\n");
+        let [plain, quoted] = ["2026-12-24 19:00:00+01:00", "'2026-12-24T18:00:00Z'"]
+            .map(|since| parse(&text(since), Some(&name("t"))).ok().expect("a manifest"));
+        assert_eq!(plain, quoted);
+        let (line, reason) = error_in(&text("2026-12-24"), Some("t"));
+        assert!(line == Some(3) && reason.contains("time zone"), "{line:?} {reason}");
+    }
+
+    #[test]
+    fn file_with_a_byte_order_mark_takes_the_type_flag() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(file.path(), "\u{feff}mcp = true\r\n").expect("written");
+        assert!(read_manifest(file.path(), Some(&name("t"))).expect("a manifest").mcp);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{cargo_manifest, cargo_package::CargoPackage, component::is_component_file};
-use crate::{error::CliError, exit_code::ExitCode};
+use crate::{error::CliError, exit_code::ExitCode, text_file::has_extension};
 
 /// Rust targets that give components.
 const WASM_TARGETS: [&str; 2] = ["wasm32-wasip2", "wasm32-wasip1"];
@@ -88,7 +88,7 @@ impl Project {
             .filter_map(|name| std::fs::read_dir(self.directory.join(name)).ok())
             .flatten()
             .filter_map(|entry| Some(entry.ok()?.path()))
-            .filter(|path| path.extension().is_some_and(|extension| extension == "wasm"))
+            .filter(|path| has_extension(path, "wasm"))
             .collect()
     }
 

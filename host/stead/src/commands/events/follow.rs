@@ -1,15 +1,18 @@
 //! `stead events --follow`: prints events as they are recorded.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use serde::Deserialize;
-use serde_json::{Map, Value};
 
 use super::{Args, EventView};
 use crate::{
     client::{Problem, Request, entity_path},
     client_flags::Session,
     error::CliError,
+    exact_json::ExactJson,
     exit_code::ExitCode,
     output::{escape_controls, format_timestamp},
 };
@@ -18,12 +21,10 @@ use crate::{
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// A line of the stream. The last line can be a problem that ended the stream.
+/// The last line of the stream, if a problem has ended the stream.
 #[derive(Deserialize)]
-#[serde(untagged)]
-enum Line {
-    Problem { problem: Map<String, Value> },
-    Event(EventView),
+struct ProblemLine {
+    problem: BTreeMap<String, ExactJson>,
 }
 
 /// How far the events have been printed.
@@ -75,16 +76,11 @@ async fn follow_connection(
         if line.iter().all(u8::is_ascii_whitespace) {
             continue;
         }
-        let event = match serde_json::from_slice(&line) {
-            Ok(Line::Event(event)) => event,
-            Ok(Line::Problem { problem }) => {
-                return Err(Problem::from_members(problem).into_error(&action));
-            }
-            Err(error) => {
-                let message = format!("{action}: could not parse an event: {error}");
-                return Err(CliError::failed(message));
-            }
-        };
+        let event: EventView =
+            serde_json::from_slice(&line).map_err(|error| match serde_json::from_slice(&line) {
+                Ok(ProblemLine { problem }) => Problem::from_members(problem).into_error(&action),
+                Err(_) => CliError::failed(format!("{action}: could not parse an event: {error}")),
+            })?;
         if session.screen.json {
             session.screen.document(&line)?;
         } else {

@@ -1,17 +1,20 @@
 //! `stead events` without `--follow`: lists stored events, page by page.
 
-use serde_json::Value;
+use std::collections::BTreeMap;
 
 use super::{Args, EventView};
 use crate::{
     client::{Request, entity_path},
     client_flags::Session,
     error::CliError,
+    exact_json::ExactJson,
     output::{Table, format_timestamp},
 };
 
 /// The number of events per request.
 const PAGE_SIZE: u64 = 1_000;
+
+type Page = BTreeMap<String, ExactJson>;
 
 /// Prints all requested events: as a table, or with `--json` as one document.
 pub async fn run(args: &Args, session: &Session) -> Result<(), CliError> {
@@ -19,18 +22,19 @@ pub async fn run(args: &Args, session: &Session) -> Result<(), CliError> {
     let action = format!("reading the events of {}", args.address);
     let mut remaining = args.limit;
     let mut from = args.from;
-    let mut document: Option<Value> = None;
+    let (mut last_page, mut all_events) = (Page::new(), Vec::new());
     let mut is_first_page = true;
     while remaining > 0 {
         let path = page_path(args, from, remaining.min(PAGE_SIZE));
-        let mut page: Value =
+        let mut page: Page =
             session.admin.send(&action, Request::get(path)).await?.json(&action)?;
         let events = take_events(&mut page, &action)?;
         remaining = remaining.saturating_sub(u64::try_from(events.len()).unwrap_or(u64::MAX));
-        let last_shown = events.last().and_then(|event| event.get("sequence")?.as_u64());
-        let last_stored = page.get("last-sequence").and_then(Value::as_u64).unwrap_or(0);
+        let last_shown = events.last().and_then(sequence_of);
+        let last_stored = page.get("last-sequence").and_then(ExactJson::as_u64).unwrap_or(0);
         if screen.json {
-            append_page(&mut document, page, events);
+            last_page = page;
+            all_events.extend(events);
         } else {
             screen.table(&table(events, is_first_page, &action)?)?;
         }
@@ -41,11 +45,11 @@ pub async fn run(args: &Args, session: &Session) -> Result<(), CliError> {
         }
         from = Some(last_shown.saturating_add(1));
     }
-    match document {
-        Some(document) => screen.json(&document),
-        None if screen.json => screen.line("{\"events\":[]}"),
-        None => Ok(()),
+    if !screen.json {
+        return Ok(());
     }
+    last_page.insert("events".into(), ExactJson::Array(all_events));
+    screen.json(&ExactJson::Object(last_page))
 }
 
 fn page_path(args: &Args, from: Option<u64>, limit: u64) -> String {
@@ -58,28 +62,19 @@ fn page_path(args: &Args, from: Option<u64>, limit: u64) -> String {
     path
 }
 
-fn take_events(page: &mut Value, action: &str) -> Result<Vec<Value>, CliError> {
-    match page.get_mut("events").map(Value::take) {
-        Some(Value::Array(events)) => Ok(events),
+fn take_events(page: &mut Page, action: &str) -> Result<Vec<ExactJson>, CliError> {
+    match page.remove("events") {
+        Some(ExactJson::Array(events)) => Ok(events),
         _ => Err(CliError::failed(format!("{action}: the node's response has no events"))),
     }
 }
 
-/// Appends a page's events to those of earlier pages. All other members are the new page's.
-fn append_page(document: &mut Option<Value>, mut page: Value, mut events: Vec<Value>) {
-    if let Some(mut earlier) = document.take()
-        && let Some(Value::Array(mut earlier)) = earlier.get_mut("events").map(Value::take)
-    {
-        earlier.append(&mut events);
-        events = earlier;
-    }
-    if let Some(page) = page.as_object_mut() {
-        page.insert("events".into(), Value::Array(events));
-    }
-    *document = Some(page);
+fn sequence_of(event: &ExactJson) -> Option<u64> {
+    let ExactJson::Object(members) = event else { return None };
+    members.get("sequence")?.as_u64()
 }
 
-fn table(events: Vec<Value>, with_header: bool, action: &str) -> Result<Table, CliError> {
+fn table(events: Vec<ExactJson>, with_header: bool, action: &str) -> Result<Table, CliError> {
     let mut table = match with_header {
         true => Table::new(["sequence", "recorded", "event", "version", "caused by", "data"]),
         false => Table::without_header(),
@@ -87,7 +82,7 @@ fn table(events: Vec<Value>, with_header: bool, action: &str) -> Result<Table, C
     .align_right(0)
     .align_right(3);
     for event in events {
-        let event: EventView = serde_json::from_value(event).map_err(|error| {
+        let event: EventView = serde_json::from_str(&event.to_string()).map_err(|error| {
             CliError::failed(format!("{action}: could not parse an event: {error}"))
         })?;
         table.add_row([

@@ -4,11 +4,13 @@ mod follow;
 mod list;
 
 use serde::Deserialize;
-use serde_json::Value;
 use stead_api::{Cause, SenderKind};
 use stead_model::{Address, TimestampMs};
 
-use crate::{arguments, client_flags::ClientFlags, error::CliError, output::escape_controls};
+use crate::{
+    arguments, client_flags::ClientFlags, error::CliError, exact_json::ExactJson,
+    output::escape_controls,
+};
 
 /// Show the events of an entity.
 #[derive(Debug, clap::Args)]
@@ -41,7 +43,7 @@ struct EventView {
     recorded_at: TimestampMs,
     version: u32,
     cause: Option<Cause>,
-    body: Option<Value>,
+    body: Option<ExactJson>,
     body_base64: Option<String>,
 }
 
