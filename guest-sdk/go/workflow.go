@@ -1,12 +1,22 @@
 package stead
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"stead/internal/codec"
+)
+
+const (
+	reasonTimeLimit    = "it has reached its time limit"
+	reasonLateResponse = "its response has come after its time limit"
+	// escapedKeys ends the reason of a failed undo, so that retry sends the same key.
+	escapedKeys = " (idempotency keys end with /escaped)"
+	// defaultRetryFor is how long the host repeats a request by default.
+	defaultRetryFor = time.Minute
 )
 
 // Step is a step of a workflow. If it fails, the steps before it are undone, the last one first.
@@ -121,6 +131,28 @@ func (p Process[Input]) next(name string, value any) Process[Input] {
 	return p
 }
 
+// failedFor returns the step that has failed for this reason, or "".
+func (p Process[Input]) failedFor(reason string) string {
+	if p.Failure == nil || p.Failure.Reason != reason {
+		return ""
+	}
+	return p.Failure.Step
+}
+
+// waitsFor reports whether an action is in progress. The event for a late response doesn't end the undo of another step.
+func (p Process[Input]) waitsFor(id actionID) bool {
+	late := p.failedFor(reasonLateResponse)
+	return id.Action == p.Action || p.Status == "undoing" && late != "" && late != id.Step && id.Action+1 == p.Action
+}
+
+// undoing returns the step whose undo is in progress or next, or "".
+func (p Process[Input]) undoing() string {
+	if p.Status != "undoing" {
+		return ""
+	}
+	return p.Results[len(p.Results)-1][0].(string)
+}
+
 type workflow[Input any] []Step[Input]
 
 func (w workflow[Input]) find(name string) (Step[Input], bool) {
@@ -136,7 +168,7 @@ func (w workflow[Input]) start(p Process[Input], ctx *Context, input Input) (Non
 	if p.Action > 0 {
 		return None{}, Reject(409, "already-started", "The process was started before.")
 	}
-	w.advance(p, ctx, "started", input)
+	w.run(p, ctx, strings.Contains(ctx.ID, "%")).advance("started", input)
 	return None{}, nil
 }
 
@@ -144,7 +176,7 @@ func (w workflow[Input]) retry(p Process[Input], ctx *Context, _ None) (None, er
 	if p.Status != "stopped" {
 		return None{}, Reject(409, "not-stopped", "The process has not stopped.")
 	}
-	w.advance(p, ctx, "retried", nil)
+	w.run(p, ctx, strings.HasSuffix(p.UndoFailure.Reason, escapedKeys)).advance("retried", nil)
 	return None{}, nil
 }
 
@@ -154,11 +186,14 @@ type actionID struct {
 	Action      uint64 `json:"action,omitzero"`
 	IsHTTP      any    `json:"is_http,omitzero"`
 	IsTimeLimit any    `json:"is_time_limit,omitzero"`
+	IsEscaped   bool   `json:"is_escaped,omitzero"`
+	DeadlineMs  int64  `json:"deadline_ms,omitzero"`
 }
 
 // actionResult is a response, or the argument of a timer.
 type actionResult struct {
 	actionID
+	From      string     `json:"from,omitzero"`
 	Context   *actionID  `json:"context"`
 	Reply     any        `json:"reply"`
 	Rejection *Rejection `json:"rejection"`
@@ -170,11 +205,12 @@ func (r actionResult) failure() *Failure {
 	response, _ := r.Reply.(map[string]any)
 	switch status := fmt.Sprint(response["status"]); {
 	case r.IsTimeLimit == true:
-		return &Failure{r.Step, "it has reached its time limit", true}
+		return &Failure{r.Step, reasonTimeLimit, true}
 	case r.Rejection != nil:
 		return &Failure{r.Step, r.Rejection.Message, r.Rejection.Code == "request-failed" || r.Rejection.Code == "response-too-large"}
-	case r.IsHTTP == true && status >= "400":
-		return &Failure{r.Step, fmt.Sprintf("status %s: %s", status, codec.Encode(response["body"])), false}
+	case r.IsHTTP == true && !strings.HasPrefix(status, "2"):
+		reason := fmt.Sprintf("status %s: %s", status, codec.Encode(response["body"]))
+		return &Failure{r.Step, reason, status == "302" || status == "303" || status > "501"}
 	}
 	return nil
 }
@@ -186,76 +222,173 @@ func (w workflow[Input]) takeResult(p Process[Input], ctx *Context, r actionResu
 	if r.Context != nil {
 		r.actionID = *r.Context
 	}
-	_, isKnown := w.find(r.Step)
-	switch failure, isRunning := r.failure(), p.Status == "running"; {
-	case r.Step == "" || r.Action != p.Action:
-	case failure != nil && isRunning:
-		w.advance(p, ctx, "step-failed", *failure)
-	case failure != nil:
-		w.advance(p, ctx, "undo-failed", *failure)
-	case !isRunning:
-		w.advance(p, ctx, "step-undone", r.Step)
-	case isKnown:
-		w.advance(p, ctx, r.Step, r.Reply)
-	default:
-		w.advance(p, ctx, "step-dropped", r.Step)
+	switch run := w.run(p, ctx, r.IsEscaped); {
+	case r.Step == "":
+	case p.waitsFor(r.actionID):
+		run.takeResult(r)
+	case r.Context != nil && p.failedFor(reasonTimeLimit) == r.Step:
+		run.takeLateResponse(r)
 	}
 	return None{}, nil
 }
 
-// advance records an event. Then it starts the first step without a result, or undoes the latest step.
-func (w workflow[Input]) advance(p Process[Input], ctx *Context, name string, value any) {
-	ctx.Record(namedEvent{name, value})
-	p = p.next(name, value)
-	progress, latest := Progress[Input]{ctx.ID, *p.Input, map[string]any{}}, ""
-	for _, result := range p.Results {
-		latest = result[0].(string)
-		progress.Results[latest] = result[1]
+// processRun is one command of a process.
+type processRun[Input any] struct {
+	steps workflow[Input]
+	// process is the state after the events that the command has recorded.
+	process   Process[Input]
+	ctx       *Context
+	isEscaped bool
+}
+
+func (w workflow[Input]) run(p Process[Input], ctx *Context, isEscaped bool) *processRun[Input] {
+	return &processRun[Input]{w, p, ctx, isEscaped}
+}
+
+// takeResult takes the response or timer of the action in progress.
+func (run *processRun[Input]) takeResult(r actionResult) {
+	step, isKnown := run.steps.find(r.Step)
+	isLate := r.DeadlineMs != 0 && run.ctx.Now().UnixMilli() >= r.DeadlineMs
+	switch failure, isRunning := r.failure(), run.process.Status == "running"; {
+	case !isRunning && failure != nil:
+		if run.isEscaped {
+			failure.Reason += escapedKeys
+		}
+		run.advance("undo-failed", *failure)
+	case !isRunning:
+		run.advance("step-undone", r.Step)
+	// A success that can't be undone counts, however late it is.
+	case isLate && (failure != nil || step.Undo != nil):
+		run.advance("step-failed", Failure{r.Step, reasonTimeLimit, true})
+	case failure != nil:
+		run.advance("step-failed", *failure)
+	case isKnown:
+		run.advance(r.Step, r.Reply)
+	default:
+		run.advance("step-dropped", r.Step)
 	}
-	switch p.Status {
+}
+
+// takeLateResponse undoes a step again that may have taken effect after its undo.
+func (run *processRun[Input]) takeLateResponse(r actionResult) {
+	if failure := r.failure(); failure != nil && !failure.MayHaveEffect {
+		return
+	}
+	undoing := run.process.undoing()
+	step, _ := run.steps.find(r.Step)
+	// Requests to one receiver are sent in order, so such an undo is still to come.
+	if undoing == r.Step && step.Undo != nil && receiver(target(step.Undo(run.progress()))) == receiver(r.From) {
+		return
+	}
+	if run.process.Status == "stopped" {
+		run.record("retried", nil)
+	}
+	if failure := (Failure{r.Step, reasonLateResponse, true}); undoing == "" || undoing == r.Step {
+		run.advance("step-failed", failure)
+	} else {
+		run.record("step-failed", failure)
+	}
+}
+
+func (run *processRun[Input]) progress() Progress[Input] {
+	progress := Progress[Input]{run.ctx.ID, *run.process.Input, map[string]any{}}
+	for _, result := range run.process.Results {
+		progress.Results[result[0].(string)] = result[1]
+	}
+	return progress
+}
+
+func (run *processRun[Input]) record(name string, value any) {
+	run.ctx.Record(namedEvent{name, value})
+	run.process = run.process.next(name, value)
+}
+
+// advance records an event. Then it starts the first step without a result, or undoes the latest step.
+func (run *processRun[Input]) advance(name string, value any) {
+	run.record(name, value)
+	switch progress := run.progress(); run.process.Status {
 	case "running":
-		for _, step := range w {
+		for _, step := range run.steps {
 			if _, hasResult := progress.Results[step.Name]; !hasResult && step.Do != nil {
-				startAction(ctx, actionID{Step: step.Name, Action: p.Action}, "do", step.Do(progress), step.TimeLimit)
+				run.startAction(step.Name, step.Do(progress), step.TimeLimit)
 				return
 			}
 		}
-		ctx.Record(namedEvent{name: "completed"})
+		run.record("completed", nil)
 	case "undoing":
-		if step, _ := w.find(latest); step.Undo != nil {
-			startAction(ctx, actionID{Step: latest, Action: p.Action}, "undo", step.Undo(progress), 0)
+		latest := run.process.undoing()
+		if step, _ := run.steps.find(latest); step.Undo != nil {
+			run.startAction(latest, step.Undo(progress), 0)
 		} else {
-			w.advance(p, ctx, "step-undone", latest)
+			run.advance("step-undone", latest)
 		}
 	}
 }
 
-func startAction(ctx *Context, id actionID, direction string, action Action, timeLimit time.Duration) {
-	setTimer := func(after time.Duration, isTimeLimit bool) {
-		ctx.SetTimer(Timer{Name: "step", Command: "continue", After: after, Body: actionID{id.Step, id.Action, nil, isTimeLimit}})
+func (run *processRun[Input]) startAction(step string, action Action, timeLimit time.Duration) {
+	id := actionID{Step: step, Action: run.process.Action, IsEscaped: run.isEscaped}
+	setTimer := func(id actionID, after time.Duration, isTimeLimit bool) {
+		id.IsTimeLimit = isTimeLimit
+		run.ctx.SetTimer(Timer{Name: "step", Command: "continue", After: after, Body: id})
 	}
-	_, id.IsHTTP = action.(HTTPRequest)
+	context := id
+	_, context.IsHTTP = action.(HTTPRequest)
 	switch action := action.(type) {
 	case Wait:
-		setTimer(time.Duration(action), false)
-		return
+		setTimer(id, time.Duration(action), false)
 	case Message:
-		action.RespondWith, action.Context = "continue", id
-		ctx.Send(action)
+		action.RespondWith, action.Context = "continue", context
+		run.ctx.Send(action)
+		if timeLimit > 0 {
+			setTimer(id, timeLimit, true)
+		}
 	case HTTPRequest:
-		// The key is the same after retry: a service must not refund twice.
-		headers := map[string]string{"idempotency-key": visibleASCII(ctx.EntityType() + "/" + ctx.ID + "/" + id.Step + "/" + direction)}
+		if timeLimit > 0 {
+			// The host ends the request at the time limit. With a timer, the undo could overtake an attempt.
+			context.DeadlineMs = run.ctx.Now().Add(timeLimit).UnixMilli()
+			if timeLimit < cmp.Or(action.RetryFor, defaultRetryFor) {
+				action.RetryFor = max(timeLimit, time.Millisecond)
+			}
+		}
+		headers := map[string]string{"idempotency-key": run.idempotencyKey(step)}
 		for name, value := range action.Headers {
 			headers[strings.ToLower(name)] = value
 		}
-		action.RespondWith, action.Context, action.Headers = "continue", id, headers
-		ctx.Request(action)
+		action.RespondWith, action.Context, action.Headers = "continue", context, headers
+		run.ctx.Request(action)
 	default:
-		panic(fmt.Sprintf("the action of the step %s is a %T", id.Step, action))
+		panic(fmt.Sprintf("the action of the step %s is a %T", step, action))
 	}
-	if timeLimit > 0 {
-		setTimer(timeLimit, true)
+}
+
+// idempotencyKey is the same after retry: a service must not refund twice.
+func (run *processRun[Input]) idempotencyKey(step string) string {
+	what := "undo"
+	if run.process.Status == "running" {
+		what = "do"
+	} else if run.process.failedFor(reasonLateResponse) == step {
+		what = "undo-again"
 	}
+	key := run.ctx.EntityType() + "/" + run.ctx.ID + "/" + step + "/" + what
+	if run.isEscaped {
+		key = strings.ReplaceAll(key, "%", "%25") + "/escaped"
+	}
+	return visibleASCII(key)
+}
+
+// target returns the URL or address of an action.
+func target(action Action) string {
+	message, _ := action.(Message)
+	request, _ := action.(HTTPRequest)
+	return message.To + request.URL
+}
+
+// receiver returns the host of a URL, or the address of an entity.
+func receiver(target string) string {
+	if strings.HasPrefix(target, "http://") || strings.HasPrefix(target, "https://") {
+		return strings.Split(target, "/")[2]
+	}
+	return target
 }
 
 // visibleASCII encodes all other bytes, because a header can't have them.

@@ -1,6 +1,7 @@
 """Workflows: processes with named steps. If a step fails, the steps before it are undone, the last one first."""
 
 import copy
+import math
 import string
 from dataclasses import KW_ONLY, dataclass, field, make_dataclass, replace
 from functools import partial
@@ -8,12 +9,20 @@ from typing import Any, Callable, Generic, Literal, Sequence, TypeVar
 from urllib.parse import quote
 
 from ._codec import body_codec, codec_of, encode
+from ._context import Context
 from ._decorators import summary
 from ._definition import Definition, EventKind, NamedEvent, Operation, add_new
 from ._effects import HttpRequest, Message, Timer
 from ._rejection import Rejection
 
 T = TypeVar("T")
+
+_TIME_LIMIT = "it has reached its time limit"
+_LATE_RESPONSE = "its response has come after its time limit"
+# Ends the reason of a failed undo, so that `retry` sends the same key.
+_ESCAPED_KEYS = " (idempotency keys end with /escaped)"
+# How long the host repeats a request by default.
+_RETRY_MS = 60_000
 
 
 @dataclass(frozen=True)
@@ -84,6 +93,15 @@ class _Process:
             case step:
                 self.results.append([step, value])
 
+    def failed_for(self, reason: str) -> str | None:
+        """The step that has failed for this reason."""
+        return self.failure.step if self.failure and self.failure.reason == reason else None
+
+    def waits_for(self, step: str | None, action: int | None) -> bool:
+        """The event for a late response doesn't end the undo of another step."""
+        is_interrupted = self.status == "undoing" and self.failed_for(_LATE_RESPONSE) not in (None, step)
+        return action == self.action or (is_interrupted and action == self.action - 1)
+
 
 class Workflow:
     """An entity type whose command `start` takes an `input_type`. `removed` names steps of earlier versions."""
@@ -114,68 +132,132 @@ class Workflow:
     def _start(self, process, ctx, value):
         if process.status != "new":
             raise Rejection("already-started", "The process was started before.", status=409)
-        self._advance(process, ctx, "started", value)
+        _Run(self._steps, process, ctx, "%" in ctx.id).advance("started", value)
 
     def _retry(self, process, ctx, _):
         if process.status != "stopped":
             raise Rejection("not-stopped", "The process has not stopped.", status=409)
-        self._advance(process, ctx, "retried")
+        _Run(self._steps, process, ctx, process.undo_failure.reason.endswith(_ESCAPED_KEYS)).advance("retried")
 
     def _continue(self, process, ctx, body):
         if ctx.sender not in [("response", ""), ("timer", "step")]:
             raise Rejection("unknown-command", "Only the process itself sends this command.", status=404)
         action_id = body.get("context") or body
-        if action_id.get("action") != process.action:
-            return
-        step, is_running = action_id["step"], process.status == "running"
-        if failure := _failure(action_id, body):
-            self._advance(process, ctx, "step-failed" if is_running else "undo-failed", _Failure(step, *failure))
-        elif is_running and step in self._stead_definition.events:
-            self._advance(process, ctx, step, body.get("reply"))
-        else:
-            self._advance(process, ctx, "step-dropped" if is_running else "step-undone", step)
+        run = _Run(self._steps, process, ctx, action_id.get("is_escaped", False))
+        if process.waits_for(action_id.get("step"), action_id.get("action")):
+            run.take_result(action_id, body, is_known=action_id["step"] in self._stead_definition.events)
+        elif ctx.sender.kind == "response" and process.failed_for(_TIME_LIMIT) == action_id.get("step", ""):
+            run.take_late_response(action_id, body)
 
-    def _advance(self, process, ctx, name, value=None):
+
+@dataclass
+class _Run:
+    """One command of a process. `process` is the state after the events that the command has recorded."""
+
+    steps: dict[str, Step]
+    process: _Process
+    ctx: Context
+    is_escaped: bool
+
+    def take_result(self, action_id: dict, body: dict, is_known: bool) -> None:
+        """Takes the response or timer of the action in progress."""
+        step, failure = action_id["step"], _failure(action_id, body)
+        if self.process.status != "running":
+            if failure and self.is_escaped:
+                failure.reason += _ESCAPED_KEYS
+            self.advance("undo-failed" if failure else "step-undone", failure or step)
+        # A success that can't be undone counts, however late it is.
+        elif self.ctx.now_ms >= action_id.get("deadline_ms", math.inf) and (failure or self.undo_of(step)):
+            self.advance("step-failed", _Failure(step, _TIME_LIMIT, True))
+        elif failure:
+            self.advance("step-failed", failure)
+        elif is_known:
+            self.advance(step, body.get("reply"))
+        else:
+            self.advance("step-dropped", step)
+
+    def take_late_response(self, action_id: dict, body: dict) -> None:
+        """Undoes a step again that may have taken effect after its undo."""
+        step, failure = action_id["step"], _failure(action_id, body)
+        if failure and not failure.may_have_effect:
+            return
+        undoing = self.process.results[-1][0] if self.process.status == "undoing" else None
+        if undoing == step and (undo := self.undo_of(step)):
+            # Requests to one receiver are sent in order, so such an undo is still to come.
+            action = undo(self.progress())
+            if _receiver(getattr(action, "url", getattr(action, "to", ""))) == _receiver(body["from"]):
+                return
+        if self.process.status == "stopped":
+            self.record("retried")
+        proceed = self.advance if undoing in (None, step) else self.record
+        proceed("step-failed", _Failure(step, _LATE_RESPONSE, True))
+
+    def undo_of(self, step: str) -> Action | None:
+        return self.steps[step].undo if step in self.steps else None
+
+    def progress(self) -> Progress:
+        return Progress(self.ctx.id, self.process.input, dict(self.process.results))
+
+    def record(self, name: str, value: Any = None) -> None:
+        self.ctx.record(NamedEvent(name, value))
+        self.process = copy.deepcopy(self.process)
+        self.process.apply(value, name)
+
+    def advance(self, name: str, value: Any = None) -> None:
         """Records an event. Then starts the first step without a result, or undoes the latest step."""
-        ctx.record(NamedEvent(name, value))
-        process = copy.deepcopy(process)
-        process.apply(value, name)
-        progress = Progress(ctx.id, process.input, dict(process.results))
-        if process.status == "running":
-            if step := next((step for name, step in self._steps.items() if name not in progress.results), None):
-                _start_action(process, ctx, step.name, step.action(progress), step.time_limit_ms)
+        self.record(name, value)
+        progress = self.progress()
+        if self.process.status == "running":
+            if step := next((step for name, step in self.steps.items() if name not in progress.results), None):
+                self.start_action(step.name, step.action(progress), step.time_limit_ms)
             else:
-                ctx.record(NamedEvent("completed"))
-        elif process.status == "undoing":
-            latest = process.results[-1][0]
-            if (step := self._steps.get(latest)) and step.undo:
-                _start_action(process, ctx, latest, step.undo(progress), None)
+                self.record("completed")
+        elif self.process.status == "undoing":
+            latest = self.process.results[-1][0]
+            if undo := self.undo_of(latest):
+                self.start_action(latest, undo(progress), None)
             else:
-                self._advance(process, ctx, "step-undone", latest)
+                self.advance("step-undone", latest)
+
+    def start_action(self, step: str, action: Message | HttpRequest | Wait, time_limit_ms: int | None) -> None:
+        action_id = {"step": step, "action": self.process.action} | ({"is_escaped": True} if self.is_escaped else {})
+        context = action_id | {"is_http": isinstance(action, HttpRequest)}
+        if isinstance(action, Wait):
+            self.ctx.set_timer(Timer("step", "continue", action_id | {"is_time_limit": False}, after_ms=action.delay_ms))
+        elif isinstance(action, HttpRequest):
+            if time_limit_ms is not None:
+                # The host ends the request at the time limit. With a timer, the undo could overtake an attempt.
+                context["deadline_ms"] = self.ctx.now_ms + math.ceil(time_limit_ms)
+                if time_limit_ms < (_RETRY_MS if action.retry_ms is None else action.retry_ms):
+                    action = replace(action, retry_ms=time_limit_ms)
+            headers = {name.lower(): value for name, value in (action.headers or {}).items()}
+            headers = {"idempotency-key": self.idempotency_key(step)} | headers
+            self.ctx.request(replace(action, respond_with="continue", context=context, headers=headers))
+        else:
+            self.ctx.send(replace(action, respond_with="continue", context=context))
+            if time_limit_ms is not None:
+                self.ctx.set_timer(Timer("step", "continue", action_id | {"is_time_limit": True}, after_ms=time_limit_ms))
+
+    def idempotency_key(self, step: str) -> str:
+        """The key is the same after `retry`: a service must not refund twice."""
+        undo = "undo-again" if self.process.failed_for(_LATE_RESPONSE) == step else "undo"
+        key = f"{self.ctx.entity_type}/{self.ctx.id}/{step}/{'do' if self.process.status == 'running' else undo}"
+        return quote(key.replace("%", "%25") + "/escaped" if self.is_escaped else key, safe=string.punctuation)
 
 
 def _failure(action_id, body):
-    """Why an action has failed, and whether it may have taken effect. `None` if it has succeeded."""
+    """Why an action has failed. `None` if it has succeeded."""
+    step = action_id["step"]
     if action_id.get("is_time_limit"):
-        return "it has reached its time limit", True
+        return _Failure(step, _TIME_LIMIT, True)
     if rejection := body.get("rejection"):
-        return rejection["message"], rejection["code"] in ("request-failed", "response-too-large")
-    if action_id.get("is_http") and (reply := body["reply"])["status"] >= 400:
-        return f"status {reply['status']}: {encode(reply.get('body')).decode()}", False
+        return _Failure(step, rejection["message"], rejection["code"] in ("request-failed", "response-too-large"))
+    if action_id.get("is_http") and not 200 <= (status := body["reply"]["status"]) < 300:
+        reason = f"status {status}: {encode(body['reply'].get('body')).decode()}"
+        return _Failure(step, reason, status in (302, 303) or status > 501)
     return None
 
 
-def _start_action(process, ctx, step, action, time_limit_ms):
-    action_id = {"step": step, "action": process.action}
-    if isinstance(action, Wait):
-        return ctx.set_timer(Timer("step", "continue", action_id | {"is_time_limit": False}, after_ms=action.delay_ms))
-    action = replace(action, respond_with="continue", context=action_id | {"is_http": isinstance(action, HttpRequest)})
-    if isinstance(action, HttpRequest):
-        # The key is the same after `retry`: a service must not refund twice.
-        key = f"{ctx.entity_type}/{ctx.id}/{step}/{'undo' if process.status == 'undoing' else 'do'}"
-        headers = {name.lower(): value for name, value in (action.headers or {}).items()}
-        ctx.request(replace(action, headers={"idempotency-key": quote(key, safe=string.punctuation)} | headers))
-    else:
-        ctx.send(action)
-    if time_limit_ms is not None:
-        ctx.set_timer(Timer("step", "continue", action_id | {"is_time_limit": True}, after_ms=time_limit_ms))
+def _receiver(target: str) -> str:
+    """The host of a URL, or the address of an entity."""
+    return target.split("/")[2] if target.startswith(("http://", "https://")) else target

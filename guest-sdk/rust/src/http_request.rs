@@ -8,6 +8,9 @@ use serde_json::Value;
 
 use crate::message::json_of;
 
+/// How long the host repeats a failing request by default, in milliseconds.
+const RETRY_MS: u64 = 60_000;
+
 /// An HTTP request to a service outside the cluster. Send it with
 /// [`Context::request`](crate::Context::request).
 ///
@@ -23,7 +26,7 @@ use crate::message::json_of;
 #[serde(rename_all = "kebab-case")]
 pub struct HttpRequest {
     method: &'static str,
-    url: String,
+    pub(crate) url: String,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     headers: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -120,6 +123,11 @@ impl HttpRequest {
     pub fn retry_ms(mut self, retry_ms: u64) -> Self {
         self.retry_ms = Some(retry_ms);
         self
+    }
+
+    /// Shortens the time for which the request is repeated, if it is longer.
+    pub(crate) fn retry_ms_at_most(self, retry_ms: u64) -> Self {
+        if retry_ms < self.retry_ms.unwrap_or(RETRY_MS) { self.retry_ms(retry_ms) } else { self }
     }
 
     /// Names the command of the sender that gets the response. Its argument is a

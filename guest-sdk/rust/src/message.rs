@@ -18,7 +18,7 @@ use serde_json::Value;
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Message {
-    to: String,
+    pub(crate) to: String,
     command: String,
     #[serde(skip_serializing_if = "Value::is_null")]
     body: Value,

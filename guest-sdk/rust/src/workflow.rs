@@ -38,10 +38,11 @@
 //! [`Steps::removed`].
 //!
 //! **If a step fails**, the steps before it are undone, the last one first. A step fails if the receiver
-//! rejects its message, if the service responds with a status from 400 on, or if the service doesn't respond.
+//! rejects its message, if the service responds with a status other than 2xx, or if the service doesn't respond.
 //! Without a response, the step may have taken effect, so it is undone, too. If undoing fails, the process stops, and the command
 //! `retry` continues it.
 
+mod action;
 mod event;
 mod process;
 
@@ -72,6 +73,17 @@ pub enum Action {
     Request(HttpRequest),
     /// Waits this many milliseconds.
     Wait(u64),
+}
+
+impl Action {
+    /// The address or URL to which the action is sent.
+    fn target(&self) -> Option<&str> {
+        match self {
+            Self::Send(message) => Some(&message.to),
+            Self::Request(request) => Some(&request.url),
+            Self::Wait(_) => None,
+        }
+    }
 }
 
 impl From<Message> for Action {
@@ -140,7 +152,8 @@ impl<W: Workflow> Steps<W> {
     }
 
     /// Limits the time of the step added last. If it has no result by then, it fails. It may still take effect,
-    /// so it is undone like the steps before it.
+    /// so it is undone like the steps before it. An HTTP request ends before its undo starts. A message can't be
+    /// cancelled, so it is undone again if it takes effect later.
     ///
     /// # Panics
     /// If there is no step.

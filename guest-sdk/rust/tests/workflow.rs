@@ -93,7 +93,8 @@ fn has_status(
 #[test]
 fn steps_follow_each_other_with_their_results() {
     let wait = |action| json!({ "step": "pause", "action": action, "is_time_limit": false });
-    let late = json!({ "step": "charge", "action": 3, "is_time_limit": true });
+    let mut limited = context("charge", 3, true);
+    limited["deadline_ms"] = json!(1_700_000_060_000_u64);
     let process = given::<Process<Order>>([])
         .when("start", order())
         .then([ProcessEvent::Started(order())])
@@ -110,8 +111,9 @@ fn steps_follow_each_other_with_their_results() {
             "charge/do",
             "charge",
             3,
-        )])
-        .sets_timers([Timer::after_ms("step", 60_000, "continue", late)])
+        )
+        .context(limited)])
+        .sets_timers([])
         .with_sender(Sender::Response)
         .when(
             "continue",
@@ -168,6 +170,8 @@ fn step_with_an_unknown_outcome_is_undone_too() {
         requested(refund, "charge/undo", "charge", 4)
     };
     let late = json!({ "step": "charge", "action": 3, "is_time_limit": true });
+    let mut charged = responded("charge", 3, true, ("reply", json!({"status": 201})));
+    charged["from"] = json!("https://pay.example.com/charges");
     let timed_out = given::<Process<Order>>(events())
         .with_sender(Sender::Timer("step".into()))
         .when("continue", &late)
@@ -175,7 +179,7 @@ fn step_with_an_unknown_outcome_is_undone_too() {
         .when("continue", &late)
         .then_no_events()
         .with_sender(Sender::Response)
-        .when("continue", responded("charge", 3, true, ("reply", json!({"status": 201}))))
+        .when("continue", charged)
         .then_no_events();
     let _ = has_status(timed_out, ProcessStatus::Undoing);
 

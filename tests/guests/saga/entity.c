@@ -19,6 +19,6 @@ static stead_action refund(const stead_progress *) { return (stead_action){.requ
 
 STEAD_EXPORT_WORKFLOW(Order, "",
     {"approve"},
-    {"reserve", reserve, .undo = release},
+    {"reserve", reserve, .undo = release, .time_limit_ms = 2000},
     {"pause", pause},
     {"charge", charge, .undo = refund, .time_limit_ms = 5000})

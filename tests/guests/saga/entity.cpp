@@ -17,6 +17,7 @@ STEAD_EXPORT(stead::Workflow<Order>("", {
         .name = "reserve",
         .action = [](auto &order) { return stead::Message{"stock/" + order.input.item, "reserve", stead::json(order.id)}; },
         .undo = [](auto &order) { return stead::Message{"stock/" + order.input.item, "release"}; },
+        .time_limit = 2s,
     },
     {.name = "pause", .action = [](auto &) { return 1s; }},
     {

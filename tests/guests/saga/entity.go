@@ -25,7 +25,8 @@ var _ = stead.ExportWorkflow("",
 		Do: func(p progress) stead.Action {
 			return stead.Message{To: "stock/" + p.Input.Item, Command: "reserve", Body: p.ID}
 		},
-		Undo: func(p progress) stead.Action { return stead.Message{To: "stock/" + p.Input.Item, Command: "release"} },
+		Undo:      func(p progress) stead.Action { return stead.Message{To: "stock/" + p.Input.Item, Command: "release"} },
+		TimeLimit: 2 * time.Second,
 	},
 	step{Name: "pause", Do: func(progress) stead.Action { return stead.Wait(time.Second) }},
 	step{

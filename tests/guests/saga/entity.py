@@ -19,6 +19,7 @@ workflow = Workflow(
         "reserve",
         lambda order: Message(f"stock/{order.input.item}", "reserve", order.id),
         undo=lambda order: Message(f"stock/{order.input.item}", "release"),
+        time_limit_ms=2000,
     ),
     Step("pause", lambda _: Wait(1000)),
     Step(

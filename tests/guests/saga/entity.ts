@@ -12,6 +12,7 @@ export default workflow({
       name: 'reserve',
       action: ({ id, input }) => ({ to: `stock/${input.item}`, command: 'reserve', body: id }),
       undo: ({ input }) => ({ to: `stock/${input.item}`, command: 'release' }),
+      timeLimitMs: 2000,
     },
     { name: 'pause', action: () => ({ waitMs: 1000 }) },
     {

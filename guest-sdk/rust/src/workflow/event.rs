@@ -43,6 +43,13 @@ pub struct Failure {
     pub may_have_effect: bool,
 }
 
+impl Failure {
+    /// The failure of a step that may have taken effect.
+    pub(super) fn with_effect(step: String, reason: &str) -> Self {
+        Self { step, reason: reason.into(), may_have_effect: true }
+    }
+}
+
 const STARTED: &str = "started";
 const STEP_FAILED: &str = "step-failed";
 const STEP_UNDONE: &str = "step-undone";

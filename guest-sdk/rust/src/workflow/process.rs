@@ -2,15 +2,16 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, value::RawValue};
+use serde_json::Value;
 
 use super::{
     Action, Progress, Workflow,
+    action::{ActionId, ActionResult, LATE_RESPONSE, TIME_LIMIT, idempotency_key, receiver},
     event::{Failure, ProcessEvent},
 };
 use crate::{
     __private::{restore, snapshot, unknown},
-    Argument, Context, Description, Entity, Event, MessageRejection, Operation, PendingReply,
+    Argument, Context, Description, Entity, Event, HttpRequest, Operation, PendingReply,
     QueryContext, Rejection, Reply, Sender, Timer,
     description::SDK,
     payload::JSON,
@@ -24,8 +25,8 @@ const STATUS: &str = "status";
 const CONTINUE: &str = "continue";
 /// The name of the timer of a step that waits or has a time limit.
 const TIMER: &str = "step";
-/// What the host reports if a service may have handled a request although there is no usable response.
-const UNKNOWN_OUTCOMES: [&str; 2] = ["request-failed", "response-too-large"];
+/// Ends the reason of a failed undo, so that `retry` sends the same key.
+const ESCAPED_KEYS: &str = " (idempotency keys end with /escaped)";
 
 /// A process that runs a [`Workflow`]: `stead_sdk::export!(Process<Order>);`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -63,41 +64,13 @@ pub enum ProcessStatus {
     Failed,
 }
 
-/// Identifies the action to which a response belongs.
-#[derive(Serialize, Deserialize)]
-struct StepContext {
-    step: String,
-    action: u64,
-    is_http: bool,
-}
-
-/// The argument of the command for a timer.
-#[derive(Serialize, Deserialize, JsonSchema)]
-struct StepTimer {
-    step: String,
-    action: u64,
-    /// True if the step has reached its time limit, false if it has waited as long as it should.
-    is_time_limit: bool,
-}
-
-/// The argument of the command for a response. A result that can't be read must not be lost, so it is parsed later.
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct StepResponse<'a> {
-    context: StepContext,
-    #[serde(borrow)]
-    reply: Option<&'a RawValue>,
-    rejection: Option<MessageRejection>,
-}
-
-/// What became of an action.
-enum ActionResult {
-    Done(Value),
-    Failed {
-        reason: String,
-        /// Whether the receiver may have handled the request.
-        may_have_effect: bool,
-    },
+/// One command of a process.
+struct Run<'a, W: Workflow> {
+    /// The state after the events that the command has recorded.
+    process: Process<W>,
+    context: &'a mut Context<Process<W>>,
+    /// Whether `%` is escaped in the idempotency keys of the process.
+    is_escaped: bool,
 }
 
 impl<W> Default for Process<W> {
@@ -113,68 +86,132 @@ impl<W> Default for Process<W> {
     }
 }
 
-impl<W: Workflow> Process<W> {
-    /// Records an event, and starts the next action.
-    fn advance(mut self, context: &mut Context<Self>, event: ProcessEvent<W>) {
-        context.record(event.clone());
-        self.apply_event(event);
-        self.start_next(context);
+impl<W: Workflow> Run<'_, W> {
+    fn record(&mut self, event: ProcessEvent<W>) {
+        self.context.record(event.clone());
+        self.process.apply_event(event);
     }
 
-    /// Starts the first step without a result, or undoes the latest step.
-    fn start_next(self, context: &mut Context<Self>) {
-        let (Some(input), steps, id) = (&self.input, W::steps(), context.id().to_owned()) else {
-            return;
-        };
-        let progress = Progress { id: &id, input, results: &self.results };
-        let has_result = |name: &str| self.results.iter().any(|(step, _)| step == name);
-        match (self.status, self.results.last()) {
-            (ProcessStatus::Running, _) => {
-                match steps.steps.iter().find(|step| !has_result(step.name)) {
-                    Some(step) => {
-                        let action = (step.action)(&progress);
-                        self.start_action(context, step.name, action, step.time_limit_ms);
-                    }
-                    None => context.record(ProcessEvent::Completed),
-                }
+    /// Records an event. Then starts the first step without a result, or undoes the latest step.
+    fn advance(&mut self, event: ProcessEvent<W>) {
+        self.record(event);
+        if let Some(step) = self.process.undoing().map(str::to_owned) {
+            match self.undo_of(&step) {
+                Some(undo) => self.start_action(&step, undo, None),
+                None => self.advance(ProcessEvent::StepUndone(step)),
             }
-            (ProcessStatus::Undoing, Some((name, _))) => {
-                match steps.find(name).and_then(|step| step.undo.as_ref()) {
-                    Some(undo) => self.start_action(context, name, undo(&progress), None),
-                    None => self.clone().advance(context, ProcessEvent::StepUndone(name.clone())),
+        } else if let (ProcessStatus::Running, Some(progress)) =
+            (self.process.status, self.progress())
+        {
+            let has_result = |name: &str| progress.results.iter().any(|(step, _)| step == name);
+            match W::steps().steps.iter().find(|step| !has_result(step.name)) {
+                Some(step) => {
+                    let action = (step.action)(&progress);
+                    self.start_action(step.name, action, step.time_limit_ms);
                 }
+                None => self.record(ProcessEvent::Completed),
             }
-            _ => {}
         }
     }
 
-    fn start_action(
-        &self,
-        context: &mut Context<Self>,
-        step: &str,
-        action: Action,
-        time_limit_ms: Option<u64>,
-    ) {
-        let is_http = matches!(action, Action::Request(_));
-        let about = StepContext { step: step.into(), action: self.action, is_http };
-        let set_timer = |context: &mut Context<Self>, delay_ms, is_time_limit| {
-            let argument = StepTimer { step: step.into(), action: self.action, is_time_limit };
-            context.set_timer(Timer::after_ms(TIMER, delay_ms, CONTINUE, argument));
+    fn progress(&self) -> Option<Progress<'_, W>> {
+        let Process { input, results, .. } = &self.process;
+        Some(Progress { id: self.context.id(), input: input.as_ref()?, results })
+    }
+
+    fn undo_of(&self, step: &str) -> Option<Action> {
+        Some(W::steps().find(step)?.undo.as_ref()?(&self.progress()?))
+    }
+
+    fn start_action(&mut self, step: &str, action: Action, time_limit_ms: Option<u64>) {
+        let id = ActionId::new(step, self.process.action, self.is_escaped);
+        let timer = |delay_ms, is_time_limit| {
+            let argument = ActionId { is_time_limit: Some(is_time_limit), ..id.clone() };
+            Timer::after_ms(TIMER, delay_ms, CONTINUE, argument)
         };
         match action {
-            Action::Send(message) => context.send(message.respond_with(CONTINUE).context(about)),
-            Action::Request(request) => {
-                // The same for each attempt, also after `retry`: a service must not refund twice.
-                let what = if self.status == ProcessStatus::Undoing { "undo" } else { "do" };
-                let key = format!("{}/{}/{step}/{what}", context.entity_type(), context.id());
-                let request = request.default_header("idempotency-key", visible_ascii(&key));
-                context.request(request.respond_with(CONTINUE).context(about));
+            Action::Send(message) => {
+                let about = ActionId { is_http: Some(false), ..id.clone() };
+                self.context.send(message.respond_with(CONTINUE).context(about));
+                if let Some(time_limit_ms) = time_limit_ms {
+                    self.context.set_timer(timer(time_limit_ms, true));
+                }
             }
-            Action::Wait(delay_ms) => return set_timer(context, delay_ms, false),
+            Action::Request(request) => self.start_request(id, request, time_limit_ms),
+            Action::Wait(delay_ms) => self.context.set_timer(timer(delay_ms, false)),
         }
+    }
+
+    fn start_request(
+        &mut self,
+        mut id: ActionId,
+        mut request: HttpRequest,
+        time_limit_ms: Option<u64>,
+    ) {
+        id.is_http = Some(true);
         if let Some(time_limit_ms) = time_limit_ms {
-            set_timer(context, time_limit_ms, true);
+            // The host ends the request at the time limit. With a timer, the undo could overtake an attempt.
+            id.deadline_ms = Some(self.context.now_ms().saturating_add(time_limit_ms));
+            request = request.retry_ms_at_most(time_limit_ms);
         }
+        // The same for each attempt, also after `retry`: a service must not refund twice.
+        let what = match self.process.status {
+            ProcessStatus::Running => "do",
+            _ if self.process.failed_for(LATE_RESPONSE) == Some(&id.step) => "undo-again",
+            _ => "undo",
+        };
+        let address = format!("{}/{}", self.context.entity_type(), self.context.id());
+        let request =
+            request.default_header("idempotency-key", idempotency_key(&address, &id, what));
+        self.context.request(request.respond_with(CONTINUE).context(id));
+    }
+
+    /// Takes the response or timer of the action in progress.
+    fn take_result(&mut self, ActionResult { id, result, .. }: ActionResult) {
+        let (steps, step) = (W::steps(), id.step);
+        let is_running = self.process.status == ProcessStatus::Running;
+        let is_late = id.deadline_ms.is_some_and(|at_ms| self.context.now_ms() >= at_ms);
+        let has_undo = steps.find(&step).is_some_and(|step| step.undo.is_some());
+        self.advance(match result {
+            Ok(_) if !is_running => ProcessEvent::StepUndone(step),
+            Err(mut failure) if !is_running => {
+                failure.reason += if self.is_escaped { ESCAPED_KEYS } else { "" };
+                ProcessEvent::UndoFailed(failure)
+            }
+            // A success that can't be undone counts, however late it is.
+            _ if is_late && (result.is_err() || has_undo) => {
+                ProcessEvent::StepFailed(Failure::with_effect(step, TIME_LIMIT))
+            }
+            Err(failure) => ProcessEvent::StepFailed(failure),
+            Ok(result) if steps.names().any(|name| name == step) => {
+                ProcessEvent::Step { name: step, result }
+            }
+            Ok(_) => ProcessEvent::StepDropped(step),
+        });
+    }
+
+    /// Undoes a step again that may have taken effect after its undo.
+    fn take_late_response(&mut self, from: &str, step: String) {
+        let is_own_undo = self.process.undoing().map(|undoing| undoing == step);
+        // Requests to one receiver are sent in order, so such an undo is still to come.
+        let is_behind = |undo: Action| undo.target().map(receiver) == Some(receiver(from));
+        if is_own_undo == Some(true) && self.undo_of(&step).is_some_and(is_behind) {
+            return;
+        }
+        if self.process.status == ProcessStatus::Stopped {
+            self.record(ProcessEvent::Retried);
+        }
+        let event = ProcessEvent::StepFailed(Failure::with_effect(step, LATE_RESPONSE));
+        match is_own_undo {
+            Some(false) => self.record(event),
+            Some(true) | None => self.advance(event),
+        }
+    }
+}
+
+impl<W: Workflow> Process<W> {
+    fn run<'a>(&self, context: &'a mut Context<Self>, is_escaped: bool) -> Run<'a, W> {
+        Run { process: self.clone(), context, is_escaped }
     }
 
     fn start(&self, context: &mut Context<Self>, body: &[u8]) -> Result<(), Rejection> {
@@ -183,61 +220,57 @@ impl<W: Workflow> Process<W> {
             let message = "The process was started before.";
             return Err(Rejection::new("already-started", message).with_status(409));
         }
-        self.clone().advance(context, ProcessEvent::Started(input));
+        let is_escaped = context.id().contains('%');
+        self.run(context, is_escaped).advance(ProcessEvent::Started(input));
         Ok(())
     }
 
     fn retry(&self, context: &mut Context<Self>) -> Result<(), Rejection> {
-        if self.status != ProcessStatus::Stopped {
+        let (ProcessStatus::Stopped, Some(failure)) = (self.status, &self.undo_failure) else {
             let message = "The process has not stopped.";
             return Err(Rejection::new("not-stopped", message).with_status(409));
-        }
-        self.clone().advance(context, ProcessEvent::Retried);
+        };
+        self.run(context, failure.reason.ends_with(ESCAPED_KEYS)).advance(ProcessEvent::Retried);
         Ok(())
     }
 
-    /// Takes the result of the action in progress. Nobody sends a response again, so none is rejected.
+    /// Takes a response or timer. Nobody sends a response again, so none is rejected.
     fn take_result(&self, context: &mut Context<Self>, body: &[u8]) -> Result<(), Rejection> {
-        let sender = context.sender();
-        let (step, action, result) = match &sender {
-            Sender::Response => match serde_json::from_slice::<StepResponse<'_>>(body) {
-                Ok(response) => {
-                    let StepContext { step, action, is_http } = response.context;
-                    (step, action, action_result(response.reply, response.rejection, is_http))
-                }
-                Err(_) => return Ok(()),
-            },
-            Sender::Timer(name) if name == TIMER => {
-                let StepTimer { step, action, is_time_limit } = StepTimer::decode(body)?;
-                let reason = "it has reached its time limit".to_owned();
-                let result = match is_time_limit {
-                    true => ActionResult::Failed { reason, may_have_effect: true },
-                    false => ActionResult::Done(Value::Null),
-                };
-                (step, action, result)
-            }
+        let found = match context.sender() {
+            Sender::Response => ActionResult::of_response(body),
+            Sender::Timer(name) if name == TIMER => Some(ActionResult::of_timer(body)?),
             _ => return unknown("command", CONTINUE),
         };
-        if action != self.action {
-            return Ok(());
+        let Some(found) = found else { return Ok(()) };
+        let mut run = self.run(context, found.id.is_escaped);
+        if self.waits_for(&found.id) {
+            run.take_result(found);
+        } else if let Some(from) = &found.from
+            && self.failed_for(TIME_LIMIT) == Some(&found.id.step)
+            && found.may_have_effect()
+        {
+            run.take_late_response(from, found.id.step);
         }
-        let is_running = self.status == ProcessStatus::Running;
-        let event = match result {
-            ActionResult::Done(_) if !is_running => ProcessEvent::StepUndone(step),
-            ActionResult::Done(result) => match W::steps().names().any(|name| name == step) {
-                true => ProcessEvent::Step { name: step, result },
-                false => ProcessEvent::StepDropped(step),
-            },
-            ActionResult::Failed { reason, may_have_effect } => {
-                let failure = Failure { step, reason, may_have_effect };
-                match is_running {
-                    true => ProcessEvent::StepFailed(failure),
-                    false => ProcessEvent::UndoFailed(failure),
-                }
-            }
-        };
-        self.clone().advance(context, event);
         Ok(())
+    }
+
+    /// Whether an action is in progress. The event for a late response doesn't end the undo of another step.
+    fn waits_for(&self, id: &ActionId) -> bool {
+        let is_interrupted = self.status == ProcessStatus::Undoing
+            && self.failed_for(LATE_RESPONSE).is_some_and(|late| late != id.step);
+        id.action == self.action || is_interrupted && id.action + 1 == self.action
+    }
+
+    /// The step that has failed for this reason.
+    fn failed_for(&self, reason: &str) -> Option<&str> {
+        let failure = self.failure.as_ref()?;
+        (failure.reason == reason).then_some(&failure.step)
+    }
+
+    /// The step whose undo is in progress or next.
+    fn undoing(&self) -> Option<&str> {
+        let (step, _) = self.results.last()?;
+        (self.status == ProcessStatus::Undoing).then_some(step)
     }
 
     /// The status after a step has failed or was undone.
@@ -254,43 +287,6 @@ impl<W> Process<W> {
     #[must_use]
     pub fn status(&self) -> ProcessStatus {
         self.status
-    }
-}
-
-/// Encodes all other characters, because a header can't have them.
-fn visible_ascii(text: &str) -> String {
-    let encode = |byte: u8| match byte {
-        b'!'..=b'~' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
-}
-
-fn action_result(
-    reply: Option<&RawValue>,
-    rejection: Option<MessageRejection>,
-    is_http: bool,
-) -> ActionResult {
-    if let Some(rejection) = rejection {
-        let may_have_effect = UNKNOWN_OUTCOMES.contains(&rejection.code.as_str());
-        return ActionResult::Failed { reason: rejection.message, may_have_effect };
-    }
-    let text = reply.map_or("null", RawValue::get);
-    // Valid JSON may have numbers and characters that `Value` can't hold. The step was done all the same.
-    let result: Value = serde_json::from_str(text).unwrap_or_default();
-    if !is_http {
-        return ActionResult::Done(result);
-    }
-    #[derive(Deserialize)]
-    struct Head {
-        status: u16,
-    }
-    match serde_json::from_str::<Head>(text) {
-        Ok(Head { status }) if status >= 400 => ActionResult::Failed {
-            reason: format!("status {status}: {}", result.get("body").unwrap_or(&Value::Null)),
-            may_have_effect: false,
-        },
-        _ => ActionResult::Done(result),
     }
 }
 

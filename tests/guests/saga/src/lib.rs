@@ -19,6 +19,7 @@ impl Workflow for Order {
                 Message::new(format!("stock/{}", order.item), "reserve", order.id())
             })
             .undo(|order| Message::new(format!("stock/{}", order.item), "release", ()))
+            .time_limit_ms(2_000)
             .step("pause", |_| Action::Wait(1_000))
             .step("charge", |order| HttpRequest::put(URL).body(order.result("reserve")))
             .undo(|_| HttpRequest::delete(URL))
