@@ -18,3 +18,6 @@ assert cart.contents()["lines"] == {}
 probe = ProbeClient(os.environ["URL"], "1")
 assert probe.echo({"ratio": 0.5, "flag": True, "items": [], "labels": {"a": "+ &"}})["labels"] == {"a": "+ &"}
 assert probe.echo_bytes(b"\xff") == b"\xff"
+
+for unusable in [".", ".."]:
+    unittest.TestCase().assertRaisesRegex(ValueError, "not usable in a URL", CartClient, os.environ["URL"], unusable)

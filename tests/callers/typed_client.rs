@@ -13,6 +13,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     for _ in 0..2 {
         assert_eq!(cart.add_item(&tea, Some("once")).await?.lines["tea"].quantity, 1);
     }
+    let parent = cart::CartClient::new(http.clone(), url.parse()?, "..");
+    assert!(matches!(parent.contents().await, Err(cart::Error::InvalidId(_))));
     let values = probe::EchoArgument { items: vec![7], ..Default::default() };
     assert_eq!(probe::ProbeClient::new(http, url.parse()?, "1").echo(&values).await?.items, [7]);
     Ok(())

@@ -23,7 +23,7 @@ pub fn python(interface: Interface<'_>) -> String {
                         ", argument: {of}{}",
                         if argument.is_optional() { " = {}" } else { "" }
                     ),
-                    "json.dumps(argument).encode()",
+                    "json.dumps(argument, allow_nan=False).encode()",
                 )
             }
         };
@@ -46,10 +46,20 @@ pub fn python(interface: Interface<'_>) -> String {
         source.methods += &format!(
             "    def {}(self{parameter}{key_parameter}) -> {reply}:\n        \"\"\"{}\"\"\"\n        {statement}\n\n",
             names.snake(name),
-            summary(endpoint),
+            docstring(&summary(endpoint)),
         );
     }
     source.finish(include_str!("python.tmpl"), interface)
+}
+
+/// Escapes backslashes, and the quotes that could end a docstring.
+fn docstring(text: &str) -> String {
+    let following = text.chars().skip(1).chain(['"']);
+    let escape = |(c, next)| match (c, next) {
+        ('\\', _) | ('"', '"') => format!("\\{c}"),
+        _ => String::from(c),
+    };
+    text.chars().zip(following).map(escape).collect()
 }
 
 fn type_of(source: &mut Source, shape: &Shape, name: &str) -> String {

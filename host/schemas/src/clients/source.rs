@@ -42,9 +42,16 @@ impl Source {
     }
 }
 
-/// The summary, without the characters that could end a comment.
+/// The summary on one line. Characters that control a terminal, or the direction of text, are escaped.
 pub fn summary(endpoint: Endpoint<'_>) -> String {
-    endpoint.operation.summary.replace(|c: char| c.is_control() || "*\\\"".contains(c), " ")
+    let visible = |c: char| match c {
+        '\t'..='\r' | '\u{2028}' | '\u{2029}' => " ".into(),
+        '\0'..='\x1f' | '\x7f'..='\u{9f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
+            c.escape_unicode().to_string()
+        }
+        _ => c.to_string(),
+    };
+    endpoint.operation.summary.chars().map(visible).collect()
 }
 
 /// A string literal of JavaScript or Python.

@@ -21,7 +21,7 @@ pub fn typescript(interface: Interface<'_>) -> String {
                         "argument: {of}{}, ",
                         if argument.is_optional() { " = {}" } else { "" }
                     ),
-                    "JSON.stringify(argument)",
+                    "exactJson.stringify(argument)",
                 )
             }
         };
@@ -32,12 +32,12 @@ pub fn typescript(interface: Interface<'_>) -> String {
             Content::Bytes(_) => ("ArrayBuffer".into(), format!("return ({call}).arrayBuffer()")),
             Content::Json(shape) => {
                 let of = type_of(&mut source, &shape, &format!("{name} reply"));
-                (of.clone(), format!("return ({call}).json() as Promise<{of}>"))
+                (of.clone(), format!("return exactJson.parse(await ({call}).text()) as {of}"))
             }
         };
         source.methods += &format!(
             "  /** {} */\n  async {}({parameter}options: CallOptions = {{}}): Promise<{reply}> {{\n    {statement};\n  }}\n\n",
-            summary(endpoint),
+            summary(endpoint).replace("*/", "*\\/"),
             names.lower_camel(name),
         );
     }
