@@ -90,7 +90,7 @@ fn to_proto(value: Value, kind: &Kind, name: &str) -> Result<Proto, ConversionEr
         (Kind::Message(descriptor), value) if descriptor.full_name() == UNTYPED_VALUE => {
             Some(Proto::Message(DynamicMessage::decode(
                 descriptor.clone(),
-                to_untyped(value).encode_to_vec().as_slice(),
+                to_untyped(value)?.encode_to_vec().as_slice(),
             )?))
         }
         (Kind::Message(descriptor), Value::Object(members)) => {
@@ -126,18 +126,33 @@ fn from_untyped(value: prost_types::Value) -> Result<Value, ConversionError> {
     }
 }
 
-fn to_untyped(value: Value) -> prost_types::Value {
+fn to_untyped(value: Value) -> Result<prost_types::Value, ConversionError> {
     let kind = match value {
         Value::Null => Untyped::NullValue(0),
         Value::Bool(value) => Untyped::BoolValue(value),
-        Value::Number(value) => Untyped::NumberValue(value.as_f64().unwrap_or_default()),
+        Value::Number(value) => Untyped::NumberValue(double(value)?),
         Value::String(value) => Untyped::StringValue(value),
-        Value::Array(items) => {
-            Untyped::ListValue(ListValue { values: items.into_iter().map(to_untyped).collect() })
-        }
-        Value::Object(members) => Untyped::StructValue(Struct {
-            fields: members.into_iter().map(|(name, value)| (name, to_untyped(value))).collect(),
+        Value::Array(items) => Untyped::ListValue(ListValue {
+            values: items.into_iter().map(to_untyped).collect::<Result<_, _>>()?,
         }),
+        Value::Object(members) => {
+            let field = |(name, value)| to_untyped(value).map(|value| (name, value));
+            Untyped::StructValue(Struct {
+                fields: members.into_iter().map(field).collect::<Result<_, _>>()?,
+            })
+        }
     };
-    prost_types::Value { kind: Some(kind) }
+    Ok(prost_types::Value { kind: Some(kind) })
+}
+
+/// Refuses an integer that a double would round. JavaScript and Go write large doubles as integers, with the fewest digits.
+fn double(number: Number) -> Result<f64, ConversionError> {
+    let double = number.as_f64().ok_or(ConversionError::NotFinite)?;
+    let is_exact =
+        |integer: i128| double as i128 == integer || double.to_string() == integer.to_string();
+    if number.as_i128().is_none_or(is_exact) {
+        Ok(double)
+    } else {
+        Err(ConversionError::Inexact(number))
+    }
 }

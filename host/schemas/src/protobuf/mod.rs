@@ -62,6 +62,9 @@ pub enum ConversionError {
     /// JSON has no such number.
     #[error("a number is not finite")]
     NotFinite,
+    /// A `google.protobuf.Value` has only doubles.
+    #[error("the integer {0} would be rounded in a google.protobuf.Value; use HTTP for this call")]
+    Inexact(serde_json::Number),
 }
 
 /// The full name of a type's service.
@@ -242,6 +245,15 @@ mod tests {
         ] {
             check(&schema, &schema, &value);
         }
+    }
+
+    #[test]
+    fn untyped_value_refuses_to_round_an_integer() {
+        let mut request =
+            DynamicMessage::new(service(&json!({})).methods["Put"].descriptor.input());
+        let mut set = |integer: u64| json::set(&mut request, "argument", json!({"a": [integer]}));
+        assert!(set(1 << 63).is_ok());
+        assert!(matches!(set((1 << 53) + 1), Err(ConversionError::Inexact(_))));
     }
 
     #[test]
