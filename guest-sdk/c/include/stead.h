@@ -24,11 +24,11 @@ typedef struct stead_context stead_context;
     {STEAD_ROLE_EVENT, name, summary, STEAD_TYPE(Event),   \
      .apply = _Generic(function, void (*)(State *, const Event *): (void (*)(void *, const void *))function)}
 // Defines the entity type of this component from its commands, queries and events.
-#define STEAD_EXPORT(State, summary, ...)                                                  \
-    const stead_definition *stead_exported(void) {                                         \
-        static const stead_member members[] = {__VA_ARGS__, {}};                           \
-        static const stead_definition definition = {summary, STEAD_TYPE(State), members};  \
-        return &definition;                                                                \
+#define STEAD_EXPORT(State, summary, ...)                                                           \
+    const stead_definition *stead_exported(void) {                                                  \
+        static const stead_member stead_members_[] = {__VA_ARGS__, {}};                             \
+        static const stead_definition stead_type_ = {summary, STEAD_TYPE(State), stead_members_};   \
+        return &stead_type_;                                                                        \
     }
 
 // Records an event. It is applied after the command has returned.

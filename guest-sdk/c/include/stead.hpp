@@ -15,11 +15,11 @@
 
 // Defines the entity type of this component from a `stead::Type` or `stead::Workflow`.
 #undef STEAD_EXPORT
-#define STEAD_EXPORT(...)                                                \
-    extern "C" const stead_definition *stead_exported() {                \
-        static const auto type = __VA_ARGS__;                            \
-        static const stead_definition definition = type.definition();    \
-        return &definition;                                              \
+#define STEAD_EXPORT(...)                                                            \
+    extern "C" const stead_definition *stead_exported() {                            \
+        static const auto stead_type_ = __VA_ARGS__;                                 \
+        static const stead_definition stead_definition_ = stead_type_.definition();  \
+        return &stead_definition_;                                                   \
     }
 
 namespace stead {

@@ -38,10 +38,10 @@ typedef struct stead_step {
 } stead_step;
 
 // Defines the entity type of this component from the steps of a workflow.
-#define STEAD_EXPORT_WORKFLOW(Input, summary, ...)                 \
-    const stead_definition *stead_exported(void) {                 \
-        static const stead_step steps[] = {__VA_ARGS__, {}};       \
-        return stead_workflow(STEAD_TYPE(Input), summary, steps);  \
+#define STEAD_EXPORT_WORKFLOW(Input, summary, ...)                        \
+    const stead_definition *stead_exported(void) {                        \
+        static const stead_step stead_steps_[] = {__VA_ARGS__, {}};       \
+        return stead_workflow(STEAD_TYPE(Input), summary, stead_steps_);  \
     }
 const stead_definition *stead_workflow(const stead_type *input, const char *summary, const stead_step *steps);
 
