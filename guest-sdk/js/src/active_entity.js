@@ -1,7 +1,7 @@
 // An entity in memory. Components and native tests use the same code for commands, queries and replay.
 
 import * as z from 'zod';
-import { Mismatch, decode, decodeState, encode, encodeState } from './codec.js';
+import { Mismatch, decode, decodeState, decodeStoredEvent, encode, encodeState } from './codec.js';
 import { After, Context, QueryContext } from './context.js';
 import { find } from './entity_type.js';
 import { Rejection } from './rejection.js';
@@ -43,7 +43,7 @@ export class ActiveEntity {
       let kind, event;
       try {
         kind = find(this.type.events, name);
-        event = decode(kind.body, body);
+        event = decodeStoredEvent(kind.body, body);
       } catch (error) {
         throw new Mismatch(`event "${name}": ${error.message}`);
       }

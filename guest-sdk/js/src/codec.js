@@ -1,6 +1,7 @@
 // Converts between values and bodies. A body is described by a Zod schema, by `bytes`, or by nothing if it is empty.
 
 import * as z from 'zod';
+import * as json from './json.js';
 import { decodeText, encodeText } from './utf8.js';
 
 export const bytes = z.instanceof(Uint8Array);
@@ -27,7 +28,7 @@ export function jsonSchema(schema, io) {
 }
 
 export function encodeJson(value) {
-  return encodeText(JSON.stringify(value) ?? 'null');
+  return encodeText(json.stringify(value) ?? 'null');
 }
 
 export function encode(schema, value) {
@@ -37,6 +38,16 @@ export function encode(schema, value) {
 
 export function decode(schema, body) {
   return !schema ? undefined : schema === bytes ? Uint8Array.from(body) : validate(schema, parse(schema, body), true);
+}
+
+/** A stored event must be readable. So if another language has recorded an integer that the schema's `number` can't hold, it is rounded. */
+export function decodeStoredEvent(schema, body) {
+  try {
+    return decode(schema, body);
+  } catch (error) {
+    if (!(error instanceof Mismatch)) throw error;
+    return validate(schema, parse(schema, body, JSON), true);
+  }
 }
 
 export function encodeState(schema, state) {
@@ -58,11 +69,11 @@ function checkSameFields(given, validated) {
   return validated;
 }
 
-function parse(schema, body) {
+function parse(schema, body, parser = json) {
   try {
     const text = body.length ? decodeText(body) : '{}';
     const needsCheck = (text.includes('\\u') || text.includes('__proto__')) && !(schema instanceof z.ZodUnknown);
-    return JSON.parse(text, needsCheck ? checkMember : undefined);
+    return parser.parse(text, needsCheck ? checkMember : undefined);
   } catch (error) {
     throw new Mismatch(`it is not valid JSON: ${error.message}`);
   }
@@ -84,7 +95,9 @@ function validate(schema, value, isParsed = false) {
     if (second.success) return second.data;
   }
   const [{ message, path }] = error.issues;
-  throw new Mismatch(message, path.map((key) => (typeof key === 'number' ? `[${key}]` : `.${key}`)).join('').replace(/^\./, ''));
+  const found = path.reduce((outer, key) => outer?.[key], value);
+  const reason = typeof found === 'bigint' ? `${found} has more digits than a number in JavaScript; use a string` : message;
+  throw new Mismatch(reason, path.map((key) => (typeof key === 'number' ? `[${key}]` : `.${key}`)).join('').replace(/^\./, ''));
 }
 
 function setNullIfMissing(value, path) {

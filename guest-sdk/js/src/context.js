@@ -2,6 +2,7 @@
 
 import { encode, encodeJson } from './codec.js';
 import { find } from './entity_type.js';
+import { parse } from './json.js';
 
 /** The contract has only whole, non-negative milliseconds. */
 const rounded = (key, value) => (key.endsWith('Ms') && value ? Math.max(0, Math.ceil(value)) : value);
@@ -27,7 +28,7 @@ export class QueryContext {
   }
 
   get claims() {
-    return JSON.parse(this.host.callerClaims());
+    return parse(this.host.callerClaims());
   }
 
   get nowMs() {

@@ -4,12 +4,13 @@ import host from 'stead:entity/host@0.1.0';
 import { ActiveEntity } from './active_entity.js';
 import { Mismatch, contentType, encodeJson, jsonSchema } from './codec.js';
 import { EntityType } from './entity_type.js';
+import { stringify } from './json.js';
 import { Rejection } from './rejection.js';
 
 /** The top level of each module runs during the build, where there is no host. */
 let hasHost = false;
 
-const show = (value) => (typeof value === 'object' && !(value instanceof Error) ? JSON.stringify(value) : String(value));
+const show = (value) => (typeof value === 'object' && !(value instanceof Error) ? stringify(value) : String(value));
 const log = (level) => (...values) => void (hasHost && host.log(level, values.map(show).join(' ')));
 globalThis.console = { debug: log('debug'), log: log('info'), info: log('info'), warn: log('warn'), error: log('error') };
 

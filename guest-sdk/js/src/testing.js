@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto';
 import { ActiveEntity } from './active_entity.js';
 import { decode, encode, encodeJson } from './codec.js';
 import { find } from './entity_type.js';
+import { parse } from './json.js';
 import { decodeText } from './utf8.js';
 
 export const given = (type, ...events) => new Given(type, events);
@@ -53,7 +54,7 @@ class Given {
     return {
       events: events.map(({ name, body }) => (body.length ? [name, decode(this.#type.events.get(name).body, body)] : [name])),
       reply: decode(this.#type.commands.get(command).reply, reply),
-      effects: effects.map(({ kind, body }) => [kind, JSON.parse(decodeText(body))]),
+      effects: effects.map(({ kind, body }) => [kind, parse(decodeText(body))]),
       isDeleted,
     };
   }

@@ -2,6 +2,7 @@
 
 import * as z from 'zod';
 import { entity } from './entity_type.js';
+import { stringify } from './json.js';
 import { Rejection } from './rejection.js';
 
 const Failure = z.object({ step: z.string(), reason: z.string(), may_have_effect: z.boolean() });
@@ -91,7 +92,7 @@ function findFailure({ is_http, is_time_limit }, { reply, rejection }) {
   if (rejection) return { reason: rejection.message, may_have_effect: ['request-failed', 'response-too-large'].includes(rejection.code) };
   if (!is_http || (reply.status >= 200 && reply.status < 300)) return undefined;
   const { status, body = null } = reply;
-  return { reason: `status ${status}: ${JSON.stringify(body)}`, may_have_effect: status === 302 || status === 303 || status > 501 };
+  return { reason: `status ${status}: ${stringify(body)}`, may_have_effect: status === 302 || status === 303 || status > 501 };
 }
 
 /** The event for the response or timer of the action in progress. */
