@@ -52,11 +52,7 @@ func (d *definition) restore(host host, id string, snapshot []byte) (*activeEnti
 
 // handle handles a command or query.
 func (e *activeEntity) handle(op operation, data []byte) (outcome, *Rejection) {
-	mode := codec.Argument
-	if op.argument.of.Implements(reflect.TypeFor[acceptsUnknownFields]()) {
-		mode = codec.Event
-	}
-	argument, mismatch := op.argument.decode(data, mode)
+	argument, mismatch := op.argument.decode(data, op.argument.argumentMode())
 	if mismatch != nil {
 		return outcome{}, Reject(400, "malformed-body", "the body: %v", mismatch).With(map[string]string{"path": mismatch.Path()})
 	}

@@ -25,11 +25,18 @@ func bodyOf[T any]() body {
 	}
 }
 
-func (b body) schema(isArgument bool) []byte {
+func (b body) argumentMode() codec.Mode {
+	if b.of.Implements(reflect.TypeFor[acceptsUnknownFields]()) {
+		return codec.OpenArgument
+	}
+	return codec.Argument
+}
+
+func (b body) schema(mode codec.Mode) []byte {
 	if b.contentType != jsonType {
 		return nil
 	}
-	return codec.Schema(b.of, isArgument)
+	return codec.Schema(b.of, mode)
 }
 
 func (b body) encode(value any) []byte {

@@ -59,7 +59,7 @@ func (e *TestEntity) When(name string, argument any) Outcome {
 	if o.deletion != 0 {
 		e.journal, e.entity = nil, d.create(e, "1")
 	}
-	reply, _ := op.reply.decode(o.reply, codec.Event)
+	reply, _ := op.reply.decode(o.reply, codec.Reply)
 	result := Outcome{Reply: reflect.ValueOf(reply).Elem().Interface(), Deletion: o.deletion}
 	for _, event := range o.events {
 		_, value, _ := d.decodeEvent(event)

@@ -72,13 +72,13 @@ type abiEventKind struct {
 }
 
 func lowerOperation(op operation) abiOperation {
-	argument := abiBody{lowerString(op.argument.contentType), lowerOptional(op.argument.schema(true))}
-	reply := abiBody{lowerString(op.reply.contentType), lowerOptional(op.reply.schema(false))}
+	argument := abiBody{lowerString(op.argument.contentType), lowerOptional(op.argument.schema(op.argument.argumentMode()))}
+	reply := abiBody{lowerString(op.reply.contentType), lowerOptional(op.reply.schema(codec.Reply))}
 	return abiOperation{lowerString(op.name), lowerString(op.summary), argument, reply}
 }
 
 func lowerEventKind(kind eventKind) abiEventKind {
-	body := abiBody{lowerString(cmp.Or(kind.body.contentType, jsonType)), lowerOptional(kind.body.schema(false))}
+	body := abiBody{lowerString(cmp.Or(kind.body.contentType, jsonType)), lowerOptional(kind.body.schema(codec.Event))}
 	return abiEventKind{lowerString(kind.name), lowerString(kind.summary), body}
 }
 
@@ -110,7 +110,7 @@ func exportDescribe() uint32 {
 		lowerEach(exported.queries, lowerOperation),
 		lowerEach(exported.events, lowerEventKind),
 		lowerEach([]string{"message", "http-request", "set-timer", "cancel-timer"}, lowerString),
-		lowerOptional(codec.Schema(exported.state, false)),
+		lowerOptional(codec.Schema(exported.state, codec.Snapshot)),
 	})
 }
 

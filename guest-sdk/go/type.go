@@ -14,6 +14,11 @@ import "reflect"
 // None is the type of an empty argument or reply.
 type None = struct{}
 
+// Open is embedded in an argument that ignores unknown fields, at any depth. Use it for the events of other types.
+type Open struct{}
+
+func (Open) acceptUnknownFields() {}
+
 // After is a reply that is computed from the state after the events were applied.
 type After[State, Reply any] func(State) Reply
 

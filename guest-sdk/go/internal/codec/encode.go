@@ -17,12 +17,10 @@ func appendValue(out []byte, value reflect.Value) []byte {
 	switch kind := value.Kind(); {
 	case kind == reflect.Invalid:
 		return append(out, "null"...)
-	case value.Type() == reflect.TypeFor[json.Number]():
-		if _, err := strconv.ParseFloat(value.String(), 64); err != nil {
-			panic(err)
-		}
-		return append(out, value.String()...)
+	case value.Type() == numberType:
 	case isOpaque(value.Type()):
+	case methodsOf(value.Type()).writes:
+		return appendStandard(out, pointerTo(value))
 	case kind == reflect.String:
 		return appendString(out, value.String())
 	case value.CanInt():
@@ -56,9 +54,14 @@ func appendMembers(out []byte, value reflect.Value) []byte {
 		return out
 	}
 	for _, f := range fields(value.Type()) {
-		if member := value.FieldByIndex(f.Index); !f.omitsZero || f.defaultJSON != "" || !member.IsZero() {
-			add(f.name, member)
+		member, err := value.FieldByIndexErr(f.Index)
+		if err != nil || f.isOmitted(member) {
+			continue
 		}
+		if f.isQuoted && reflect.Indirect(member).IsValid() {
+			member = reflect.ValueOf(string(appendValue(nil, member)))
+		}
+		add(f.name, member)
 	}
 	return out
 }
