@@ -1,7 +1,6 @@
 // Parses JSON into values. Each function returns false after it has set the reason.
 
 #include <ctype.h>
-#include <errno.h>
 #include <math.h>
 
 #include "internal.h"
@@ -125,6 +124,24 @@ static bool skip_number(reader *in) {
     return skip_digits(in);
 }
 
+// Reads the digits of a valid number, in which `1.0` and `1e3` are whole. Returns false for a fraction, or above `max`.
+static bool read_magnitude(const char *digits, uint64_t max, uint64_t *magnitude) {
+    const char *end = digits + strspn(digits, "0123456789");
+    int64_t whole_digits = end - digits;
+    if (*end == '.') end += 1 + strspn(end + 1, "0123456789");
+    if (*end == 'e' || *end == 'E') {
+        long long exponent = strtoll(end + 1, NULL, 10);
+        whole_digits += exponent > INT32_MAX ? INT32_MAX : exponent < INT32_MIN ? INT32_MIN : exponent;
+    }
+    for (*magnitude = 0; digits < end || (whole_digits > 0 && *magnitude); whole_digits--) {
+        if (digits < end && *digits == '.') digits++;
+        unsigned digit = digits < end ? *digits++ - '0' : 0;
+        if (whole_digits <= 0 ? digit > 0 : digit > max || *magnitude > (max - digit) / 10) return false;
+        if (whole_digits > 0) *magnitude = *magnitude * 10 + digit;
+    }
+    return true;
+}
+
 static bool read_number(reader *in, const stead_type *type, void *value) {
     bool is_negative = peek(in) == '-', is_signed = type->kind == STEAD_KIND_SIGNED;
     const char *start = in->next;
@@ -133,11 +150,8 @@ static bool read_number(reader *in, const stead_type *type, void *value) {
         *(double *)value = strtod(start, NULL);
         return isfinite(*(double *)value) || fail(in, "expected a finite number");
     }
-    char *end;
-    errno = 0;
-    uint64_t magnitude = strtoull(start + is_negative, &end, 10);
-    uint64_t max = UINT64_MAX >> (64 - 8 * type->size + is_signed);
-    if (errno || end != in->next || (is_negative && !is_signed) || magnitude > max + is_negative) {
+    uint64_t magnitude, max = UINT64_MAX >> (64 - 8 * type->size + is_signed);
+    if (!read_magnitude(start + is_negative, !is_negative ? max : is_signed ? max + 1 : 0, &magnitude)) {
         return fail(in, stead_format("expected %s integer of %zu bits", is_signed ? "a signed" : "an unsigned", 8 * type->size));
     }
     memcpy(value, &(uint64_t){is_negative ? -magnitude : magnitude}, type->size);

@@ -4,6 +4,7 @@ import dataclasses
 import enum
 import itertools
 import json
+import re
 import sys
 import types
 import typing
@@ -25,6 +26,11 @@ class Mode(enum.Enum):
     ARGUMENT = "A missing field has its default. An unknown field is refused."
     EVENT = "A missing field has its default. An unknown field is ignored."
     SNAPSHOT = "Only a field that allows None may be missing. An unknown field is refused."
+
+
+_NUMBER = re.compile(r"(-?)(\d+)\.?(\d*)(?:[eE]([+-]?\d{1,9}))?")
+# As many digits as 128 bits have. Otherwise a short text could be a huge integer.
+_WHOLE_DIGITS_MAX = 39
 
 
 class Mismatch(ValueError):
@@ -55,6 +61,34 @@ def encode(value) -> bytes:
     return _ENCODER.encode(value).encode()
 
 
+def _refuse_constant(name: str) -> None:
+    raise ValueError(f"{name} is not a number")
+
+
+def _whole_or_float(text: str) -> int | float:
+    """JSON Schema counts `1.0` and `1e3` as integers. A float would lose digits."""
+    if match := _NUMBER.fullmatch(text):
+        sign, whole, fraction, exponent = match.groups("0")
+        digits = (whole + fraction).rstrip("0")
+        zeros = len(whole) + int(exponent) - len(digits)
+        if not digits:
+            return 0
+        if 0 <= zeros <= _WHOLE_DIGITS_MAX - len(digits.lstrip("0")):
+            return int(sign + digits.lstrip("0") + "0" * zeros)
+    return float(text)
+
+
+_DECODER = json.JSONDecoder(parse_constant=_refuse_constant)
+_WHOLE_DECODER = json.JSONDecoder(parse_constant=_refuse_constant, parse_float=_whole_or_float)
+
+
+def _parse(decoder: json.JSONDecoder, body: bytes) -> Any:
+    try:
+        return decoder.decode(body.decode()) if body else {}
+    except (ValueError, RecursionError) as error:
+        raise Mismatch(f"it is not JSON: {error}") from None
+
+
 def _nested(codec, value, mode, key):
     try:
         return codec.convert(value, mode)
@@ -81,10 +115,13 @@ class Codec:
 
     def decode(self, body, mode):
         try:
-            value = json.loads(body.decode()) if body else {}
-        except (ValueError, RecursionError) as error:
-            raise Mismatch(f"it is not JSON: {error}") from None
-        return self.convert(value, mode)
+            return self.convert(_parse(_DECODER, body), mode)
+        except Mismatch:
+            return self.convert(_parse(_WHOLE_DECODER, body), mode)
+
+    def argument_mode(self, host) -> Mode:
+        """How the argument of the current request is decoded."""
+        return Mode.ARGUMENT
 
     def document(self, is_argument=False):
         definitions = {}

@@ -5,7 +5,8 @@ mod json_path;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::error::Category;
 
-use crate::Rejection;
+pub use self::json_path::end_of_string;
+use crate::{Rejection, whole_numbers};
 
 /// The code of rejections for malformed bodies.
 pub const MALFORMED_BODY: &str = "malformed-body";
@@ -24,7 +25,9 @@ struct ErrorPosition {
 /// A rejection with the reason and the position.
 #[inline]
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Rejection> {
-    serde_json::from_slice(body).map_err(|error| describe_error(body, &error))
+    let parse =
+        |body: &[u8]| serde_json::from_slice(body).map_err(|error| describe_error(body, &error));
+    parse(body).or_else(|rejection| parse(&whole_numbers::rewrite(body).ok_or(rejection)?))
 }
 
 /// Parses a body whose fields are the parameters of a method. An empty body counts as `{}`, so

@@ -246,6 +246,7 @@ mod sender;
 #[cfg(not(target_arch = "wasm32"))]
 pub mod test;
 mod timer;
+mod whole_numbers;
 pub mod window;
 pub mod workflow;
 

@@ -87,7 +87,7 @@ fn offset_of(body: &[u8], line: usize, column: usize) -> usize {
 }
 
 /// The offset behind a string's closing quote, or the end of the text.
-fn end_of_string(text: &[u8], mut position: usize) -> usize {
+pub fn end_of_string(text: &[u8], mut position: usize) -> usize {
     while let Some(byte) = text.get(position) {
         match byte {
             b'"' => return position + 1,

@@ -11,6 +11,8 @@ use serde::{
 };
 use serde_json::Error;
 
+use crate::whole_numbers;
+
 /// Decodes an event. `read` deserializes the enum, and `index` is the variant's index in it.
 ///
 /// # Errors
@@ -18,9 +20,11 @@ use serde_json::Error;
 pub fn decode_variant<E>(
     index: u32,
     body: &[u8],
-    read: impl FnOnce(VariantDeserializer<'_>) -> Result<E, Error>,
+    read: impl Fn(VariantDeserializer<'_>) -> Result<E, Error>,
 ) -> Result<E, String> {
-    read(VariantDeserializer { index, body }).map_err(|error| error.to_string())
+    let read = |body: &[u8]| read(VariantDeserializer { index, body });
+    let decoded = read(body).or_else(|error| read(&whole_numbers::rewrite(body).ok_or(error)?));
+    decoded.map_err(|error| error.to_string())
 }
 
 /// A deserializer for exactly one enum variant.
