@@ -64,7 +64,7 @@ stead_context stead_entity_handle(stead_entity *entity, stead_bytes name, stead_
     if (!operation) stead_abort("there is no such command or query");
     stead_context ctx = {entity, operation, .is_deciding = operation->role == STEAD_ROLE_COMMAND};
     void *argument = stead_new(operation->body);
-    stead_mismatch mismatch = stead_decode(operation->body, argument, body, MODE_ARGUMENT);
+    stead_mismatch mismatch = stead_decode(operation->body, argument, body, operation->body->is_open ? MODE_EVENT : MODE_ARGUMENT);
     if (mismatch.reason) {
         const char *message = stead_format("the body: %s", mismatch.reason);
         stead_reject(&ctx, 400, "malformed-body", message, STEAD_JSON(error_position, mismatch.path));

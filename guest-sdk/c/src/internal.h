@@ -34,7 +34,8 @@ static inline bool is_nullable(const stead_type *type) { return type->kind == ST
 
 // encode.c, decode.c, schema.c
 
-// An argument must not have unknown fields. An event may. A snapshot must not, and doesn't get defaults either.
+// An argument must not have unknown fields. An event may, and an open argument is read like one.
+// A snapshot must not, and doesn't get defaults either.
 typedef enum { MODE_ARGUMENT, MODE_EVENT, MODE_SNAPSHOT } stead_mode;
 // Why JSON doesn't fit a type. The reason is NULL if it does.
 typedef struct { const char *reason, *path; } stead_mismatch;

@@ -47,7 +47,7 @@ class ActiveEntity:
 
     def _call(self, operation, context, body):
         try:
-            argument = operation.argument.decode(body, Mode.ARGUMENT)
+            argument = operation.argument.decode(body, operation.argument.argument_mode(self.host))
         except Mismatch as mismatch:
             details = {"path": mismatch.path.lstrip(".")}
             raise Rejection("malformed-body", f"the body: {mismatch}", status=400, details=details) from None

@@ -166,6 +166,26 @@ class Nothing(Codec):
         return None
 
 
+class WholeArgument(Codec):
+    """A `Body` or an `OpenBody`."""
+
+    def __init__(self, inner: Codec, is_open: bool):
+        self.inner, self.is_open = inner, is_open
+
+    def argument_mode(self, host) -> Mode:
+        return Mode.EVENT if self.is_open or host.sender().kind == "entity" else Mode.ARGUMENT
+
+    def convert(self, value, mode):
+        return self.inner.convert(value, mode)
+
+    def schema(self, definitions, is_argument):
+        schema = self.inner.schema(definitions, is_argument)
+        if self.is_open:
+            for record in definitions.values():
+                del record["additionalProperties"]
+        return schema
+
+
 class Scalar(Codec):
     NAMES = {bool: "boolean", int: "integer", float: "number", str: "string", types.NoneType: "null"}
 

@@ -7,14 +7,20 @@ import re
 import typing
 from typing import Annotated, TypeVar
 
-from ._codec import Nothing, body_codec, codec_of
+from ._codec import Bytes, Nothing, WholeArgument, body_codec, codec_of
 from ._context import After, Context, QueryContext
 from ._definition import Definition, EventKind, Operation, add_new
 
 T = TypeVar("T")
 
 Body = Annotated[T, "body"]
-"""Marks the parameter that takes the whole argument: `order: Body[Order]`, or `picture: Body[bytes]`."""
+"""Marks the parameter that takes the whole argument: `order: Body[Order]`, or `picture: Body[bytes]`.
+
+Unknown fields are ignored if another entity is the sender, as for the events of a subscription.
+"""
+
+OpenBody = Annotated[T, "body", "open"]
+"""A `Body` that ignores unknown fields from any sender, and whose schema says so."""
 
 
 def command(method=None, /, *, name: str | None = None):
@@ -97,7 +103,9 @@ def _argument(parameters, hints):
         if len(parameters) > 1:
             raise TypeError("a Body is the whole argument, so there can be no other fields")
         name = parameters[0].name
-        return body_codec(bytes if hints[name] == Body[bytes] else hints[name]), lambda value: {name: value}
+        hint = hints[name]
+        codec = Bytes() if hint.__origin__ is bytes else WholeArgument(codec_of(hint), "open" in hint.__metadata__)
+        return codec, lambda value: {name: value}
     fields = [(parameter.name, hints[parameter.name], _field(parameter)) for parameter in parameters]
     return codec_of(dataclasses.make_dataclass("Argument", fields, kw_only=True)), vars
 

@@ -14,6 +14,7 @@ STEAD_STRUCT(Added, (int64_t, amount));
 STEAD_STRUCT(Noted, (stead_string, text));
 STEAD_STRUCT(Stamped);
 STEAD_STRUCT(Addition, (int64_t, amount), (uint32_t, times, "1"));
+STEAD_OPEN_STRUCT(Observed, (Noted, inner));
 STEAD_LIST(Items, uint32_t);
 STEAD_MAP(Labels, stead_string);
 STEAD_OPTIONAL(Inner, Noted);
@@ -63,6 +64,9 @@ static void answered(const Probe *, stead_context *ctx, const stead_response *re
     else if (stead_from_json(STEAD_TYPE(int64_t), &amount, response->reply)) STEAD_RECORD(ctx, Added, amount);
 }
 
+// The macros of the SDK must not hide a name such as this one.
+static void members(const Probe *, stead_context *ctx, const Observed *event) { STEAD_RECORD(ctx, Noted, event->inner.text); }
+
 static void remove_entity(const Probe *, stead_context *ctx, const bool *purge) {
     stead_delete(ctx, *purge ? STEAD_PURGE_EVENTS : STEAD_KEEP_EVENTS);
 }
@@ -93,6 +97,7 @@ STEAD_EXPORT(Probe, "",
     STEAD_COMMAND(Probe, "inspect", inspect, stead_none, stead_string, ""),
     STEAD_COMMAND(Probe, "notify", notify, stead_none, stead_none, ""),
     STEAD_COMMAND(Probe, "answered", answered, stead_response, stead_none, ""),
+    STEAD_COMMAND(Probe, "observe", members, Observed, stead_none, ""),
     STEAD_COMMAND(Probe, "remove", remove_entity, bool, stead_none, ""),
     STEAD_COMMAND(Probe, "misbehave", misbehave, stead_string, stead_none, ""),
     STEAD_QUERY(Probe, "state", state, stead_none, Probe, ""),

@@ -11,6 +11,7 @@ struct Added { int64_t amount; STEAD_FIELDS(Added, amount) };
 struct Noted { std::string text; STEAD_FIELDS(Noted, text) };
 struct Stamped {};
 struct Addition { int64_t amount; uint32_t times = 1; STEAD_FIELDS(Addition, amount, times) };
+struct Observed { Noted inner; STEAD_OPEN_FIELDS(Observed, inner) };
 
 struct Values {
     double ratio;
@@ -70,6 +71,8 @@ struct Probe {
         else ctx.record(Added{response.reply.as<int64_t>().value()});
     }
 
+    void observe(Context &ctx, const Observed &event) const { ctx.record(event.inner); }
+
     void remove(Context &ctx, bool purge) const { ctx.delete_entity(purge ? STEAD_PURGE_EVENTS : STEAD_KEEP_EVENTS); }
 
     void misbehave(Context &ctx, const std::string &how) const {
@@ -96,6 +99,7 @@ STEAD_EXPORT(stead::Type<Probe>("")
     .command<&Probe::inspect>("inspect")
     .command<&Probe::notify>("notify")
     .command<&Probe::answered>("answered")
+    .command<&Probe::observe>("observe")
     .command<&Probe::remove>("remove")
     .command<&Probe::misbehave>("misbehave")
     .query<&Probe::state>("state")

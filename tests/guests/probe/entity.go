@@ -25,6 +25,10 @@ type (
 		Added
 		Times uint32 `json:"times" default:"1"`
 	}
+	Observed struct {
+		stead.Open
+		Inner Noted `json:"inner"`
+	}
 	Values struct {
 		Ratio  float64           `json:"ratio"`
 		Flag   bool              `json:"flag"`
@@ -41,6 +45,7 @@ var _ = stead.Export("",
 	stead.Command("inspect", "", Probe.inspect),
 	stead.Command("notify", "", Probe.notify),
 	stead.Command("answered", "", Probe.answered),
+	stead.Command("observe", "", Probe.observe),
 	stead.Command("remove", "", Probe.remove),
 	stead.Command("misbehave", "", Probe.misbehave),
 	stead.Query("state", "", func(p Probe) Probe { return p }),
@@ -102,6 +107,11 @@ func (Probe) answered(ctx *stead.Context, response stead.Response[int64, string]
 	} else {
 		ctx.Record(Added{*response.Reply})
 	}
+	return stead.None{}, nil
+}
+
+func (Probe) observe(ctx *stead.Context, event Observed) (stead.None, error) {
+	ctx.Record(event.Inner)
 	return stead.None{}, nil
 }
 

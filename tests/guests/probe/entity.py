@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass, field
 from typing import Annotated
 
-from stead import After, Body, Context, HttpRequest, Limits, Message, Rejection, Response, Timer, apply, command, entity, query
+from stead import After, Body, Context, HttpRequest, Limits, Message, OpenBody, Rejection, Response, Timer, apply, command, entity, query
 
 Count = Annotated[int, Limits(0, 2**32 - 1)]
 
@@ -33,6 +33,11 @@ class Values:
     items: list[Count]
     labels: dict[str, str]
     inner: Noted | None
+
+
+@dataclass
+class Observed:
+    inner: Noted
 
 
 @entity
@@ -80,6 +85,10 @@ class Probe:
     @command
     def answered(self, ctx: Context, response: Body[Response]):
         ctx.record(Noted(response.rejection.code) if response.rejection else Added(response.reply))
+
+    @command
+    def observe(self, ctx: Context, event: OpenBody[Observed]):
+        ctx.record(event.inner)
 
     @command
     def remove(self, ctx: Context, purge: Body[bool]):

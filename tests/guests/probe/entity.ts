@@ -54,6 +54,7 @@ export default entity({ state: Probe, initial: () => ({ total: 0, notes: [] }) }
     if (rejection) ctx.record('noted', { text: rejection.code });
     else ctx.record('added', { amount: reply! });
   })
+  .command('observe', { argument: z.looseObject({ inner: Noted }) }, (_, { inner }, ctx) => ctx.record('noted', inner))
   .command('remove', { argument: z.boolean() }, (_, purgeEvents, ctx) => ctx.delete({ purgeEvents }))
   .command('misbehave', { argument: z.string() }, (probe, how, ctx) => {
     ctx.record('stamped');

@@ -64,6 +64,8 @@ struct stead_type {
     const stead_type *item;
     // The size of an entry of a container in C, and where the entry has its item.
     size_t entry_size, item_offset;
+    // Whether an argument of this type ignores unknown fields, at any depth.
+    bool is_open;
 };
 
 extern const stead_storage stead_c_storage;
@@ -85,10 +87,9 @@ void stead_clear(const stead_type *, void *value);
 #define STEAD_TYPE(T) (&stead_type_of_##T)
 
 // A struct with up to 64 fields.
-#define STEAD_STRUCT(T, ...)                                                                             \
-    typedef struct { STEAD_EACH_(STEAD_MEMBER_, T, __VA_ARGS__) } T;                                     \
-    static const stead_field stead_fields_of_##T[] = {STEAD_EACH_(STEAD_FIELD_, T, __VA_ARGS__){}};      \
-    STEAD_DESCRIPTOR_(T, STRUCT, stead_fields_of_##T)
+#define STEAD_STRUCT(T, ...) STEAD_STRUCT_(T, false, __VA_ARGS__)
+// A struct that ignores unknown fields when it is the argument of a command. Use it for the events of other types.
+#define STEAD_OPEN_STRUCT(T, ...) STEAD_STRUCT_(T, true, __VA_ARGS__)
 
 // A value that may be missing or null.
 #define STEAD_OPTIONAL(T, Item)                                                                          \
@@ -119,6 +120,10 @@ const void *stead_map_find(const stead_type *, const void *map, const char *key)
 void *stead_map_put(const stead_type *, void *map, const char *key);
 void stead_map_remove(const stead_type *, void *map, const char *key);
 
+#define STEAD_STRUCT_(T, open, ...)                                                                      \
+    typedef struct { STEAD_EACH_(STEAD_MEMBER_, T, __VA_ARGS__) } T;                                     \
+    static const stead_field stead_fields_of_##T[] = {STEAD_EACH_(STEAD_FIELD_, T, __VA_ARGS__){}};      \
+    STEAD_DESCRIPTOR_(T, STRUCT, stead_fields_of_##T, NULL, 0, 0, open)
 #define STEAD_DESCRIPTOR_(T, KIND, ...) \
     [[maybe_unused]] static const stead_type stead_type_of_##T = {STEAD_KIND_##KIND, #T, sizeof(T), &stead_c_storage, __VA_ARGS__}
 #define STEAD_MEMBER_(T, field) STEAD_DECLARE_ field

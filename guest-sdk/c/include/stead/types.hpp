@@ -24,11 +24,15 @@
 
 #define STEAD_FIELDS(T, ...)                                                               \
     static const stead_field *stead_fields() {                                             \
-        static const stead_field all[] = {STEAD_EACH_(STEAD_CPP_FIELD_, T, __VA_ARGS__){}}; \
-        static_assert(!::stead::detail::has_members<T>(std::make_index_sequence<sizeof all / sizeof *all>()), \
+        static const stead_field stead_all_[] = {STEAD_EACH_(STEAD_CPP_FIELD_, T, __VA_ARGS__){}}; \
+        static_assert(!::stead::detail::has_members<T>(std::make_index_sequence<sizeof stead_all_ / sizeof(stead_field)>()), \
                       "a member is missing in STEAD_FIELDS, so it would not be stored");   \
-        return all;                                                                        \
+        return stead_all_;                                                                 \
     }
+// For a struct that ignores unknown fields when it is the argument of a command. Use it for the events of other types.
+#define STEAD_OPEN_FIELDS(T, ...)               \
+    static constexpr bool stead_is_open = true; \
+    STEAD_FIELDS(T, __VA_ARGS__)
 #define STEAD_CPP_FIELD_(T, name) ::stead::detail::field<T>(#name, &T::name),
 
 namespace stead {
@@ -100,6 +104,8 @@ template <class T> stead_type describe() {
     };
     // The name of this function includes that of the type.
     stead_type type = {kind<T>, std::source_location::current().function_name(), sizeof(T), &storage};
+    static_assert(!std::is_integral_v<T> || sizeof(T) <= sizeof(uint64_t), "an integer has at most 64 bits");
+    type.is_open = requires { T::stead_is_open; };
     if constexpr (requires(T value) { text_of(value); }) {
         storage.set = [](const stead_type *, void *value, stead_bytes text) { text_of(*static_cast<T *>(value)).assign(text.data, text.size); };
         storage.get = [](const stead_type *, const void *value) {

@@ -36,6 +36,12 @@ pub struct Inner {
     text: String,
 }
 
+/// An event of another type, as far as the probe needs it.
+#[derive(Deserialize, JsonSchema)]
+pub struct Observed {
+    inner: Inner,
+}
+
 #[stead_sdk::entity]
 impl Probe {
     #[command]
@@ -112,6 +118,11 @@ impl Probe {
             }
             ResponseResult::ReplyBase64(_) => {}
         }
+    }
+
+    #[command]
+    fn observe(&self, ctx: &mut Context<Self>, #[body] event: Observed) {
+        ctx.record(ProbeEvent::Noted { text: event.inner.text });
     }
 
     #[command]

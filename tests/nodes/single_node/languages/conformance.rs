@@ -3,8 +3,9 @@
 use std::{collections::BTreeMap, path::Path};
 
 use serde_json::{Value, json};
+use stead_guest_builder::root;
 
-use super::projects::{LANGUAGES, component, is_included, shell, sources};
+use super::projects::{LANGUAGES, component, is_included, shell, sources, succeed};
 
 /// Runs a file of cases. Returns the failure of each case by its name, or an empty text.
 fn run_cases(component: &Path, cases: &Path) -> BTreeMap<String, String> {
@@ -63,6 +64,26 @@ fn crashes_name_file_and_line() {
             "{file}:{line}: {failure}"
         );
     }
+}
+
+#[test]
+fn each_sdk_follows_the_conventions_of_its_language() {
+    let add =
+        |amount: &str| json!({"when": "add", "body-text": format!(r#"{{"amount": {amount}}}"#)});
+    for language in ["rust", "c"] {
+        let mut exact = add("9007199254740993.0");
+        exact["reply"] = json!(9_007_199_254_740_993_u64);
+        assert_eq!(failure_of(language, &exact), "", "{language}");
+    }
+    let values =
+        json!({"ratio": 9_007_199_254_740_993_u64, "flag": true, "items": [], "labels": {}});
+    let failure = failure_of("ts", &json!({"when": "echo", "body": values}));
+    assert!(failure.contains("field ratio: 9007199254740993 has more digits"), "{failure}");
+    succeed(&mut shell(&root().join("guest-sdk/go"), "go test ./internal/codec"));
+    succeed(&mut shell(
+        &sources("probe"),
+        "PYTHONPATH=$REPOSITORY/guest-sdk/python python3 -B -m unittest test_entity",
+    ));
 }
 
 #[test]
