@@ -129,11 +129,21 @@ fn slow_bomb() -> Vec<u8> {
 
 #[test]
 fn slow_compiler_process_is_killed_at_the_timeout() {
-    let begin = Instant::now();
+    // This compiler waits, so no limit on processor time ends it. Unless it is killed, it leaves a file.
+    const SCRIPT: &str = r#"for _ in $(seq 1200); do sleep 0.1; done; touch "$0""#;
+    let directory = tempfile::tempdir().expect("a directory");
+    let finished = directory.path().join("finished");
+    let argument = finished.clone();
+    let compiler = Compiler::Child(std::sync::Arc::new(move || {
+        let mut command = std::process::Command::new("/bin/sh");
+        command.args(["-c", SCRIPT]).arg(&argument);
+        command
+    }));
     let load = LoadLimits { compile_ms_max: 300, ..LoadLimits::default() };
-    assert_eq!(load_error(&slow_bomb(), child_compiler(), load), LoadError::CompileTimeout(300));
-    // Without the timeout it would take far longer.
-    assert!(begin.elapsed() < Duration::from_secs(20));
+    let component = entity_with(&[module_with(1, &empty_function())]);
+    assert_eq!(load_error(&component, compiler, load), LoadError::CompileTimeout(300));
+    assert!(!finished.exists(), "the compiler ran to its end");
+    let begin = Instant::now();
     // The children of concurrent tests are zombies only for a moment. A child that this test leaves
     // behind stays one.
     while zombies() > 0 {
