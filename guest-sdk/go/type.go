@@ -41,8 +41,10 @@ func Export[State any](summary string, members ...Member[State]) Type[State] {
 func Event[State, Body any](name, summary string, apply func(*State, Body), aliases ...string) Member[State] {
 	call := func(state, event any) { apply(state.(*State), *event.(*Body)) }
 	return func(d *definition) {
-		for _, stored := range append([]string{name}, aliases...) {
-			d.events = append(d.events, eventKind{stored, summary, bodyOf[Body](), call})
+		d.events = append(d.events, eventKind{name, summary, bodyOf[Body](), call})
+		for _, alias := range aliases {
+			// The host recognizes an alias by this summary.
+			d.events = append(d.events, eventKind{alias, "Alias of " + name + ".", bodyOf[Body](), call})
 		}
 	}
 }

@@ -108,6 +108,15 @@ static abi_body describe_body(const stead_type *type, bool is_argument) {
     return (abi_body){bytes_of("application/json"), optional(stead_schema(type, is_argument))};
 }
 
+// An event with the type and the function of an earlier member is an alias. The host recognizes an alias by its summary.
+static const char *summary_of(const stead_member *member) {
+    if (member->role != STEAD_ROLE_EVENT || !member->apply) return member->summary;
+    for (const stead_member *first = stead_exported()->members; first != member; first++) {
+        if (first->apply == member->apply && equals(first->body->name, member->body->name)) return stead_format("Alias of %s.", first->name);
+    }
+    return member->summary;
+}
+
 static abi_list describe_members(stead_role role) {
     bool is_event = role == STEAD_ROLE_EVENT;
     size_t size = is_event ? offsetof(abi_member, reply) : sizeof(abi_member);
@@ -116,7 +125,7 @@ static abi_list describe_members(stead_role role) {
         if (member->role != role) continue;
         abi_body body = describe_body(member->body, !is_event), reply = describe_body(member->reply, false);
         if (is_event && is_empty(member->body)) body.content_type = bytes_of("application/json");
-        stead_append(&list, &(abi_member){bytes_of(member->name), bytes_of(member->summary), body, reply}, size);
+        stead_append(&list, &(abi_member){bytes_of(member->name), bytes_of(summary_of(member)), body, reply}, size);
     }
     return (abi_list){list.data, list.size / size};
 }

@@ -12,7 +12,9 @@ export class EntityType {
   }
 
   event(name, { summary = '', body, aliases = [] }, apply) {
-    for (const stored of [name, ...aliases]) add(this.events, stored, { summary, body, apply });
+    add(this.events, name, { summary, body, apply });
+    // The host recognizes an alias by this summary.
+    for (const alias of aliases) add(this.events, alias, { summary: `Alias of ${name}.`, body, apply });
     return this;
   }
 

@@ -136,5 +136,7 @@ def _add_event(definition, method, name, aliases):
     name = name or re.sub(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "-", cls.__name__).lower()
     definition.event_names[cls] = name
     kind = EventKind(summary(cls), codec_of(cls) if dataclasses.fields(cls) else _EmptyEvent(cls), method)
-    for stored_name in (name, *aliases):
-        add_new(definition.events, stored_name, kind)
+    add_new(definition.events, name, kind)
+    for alias in aliases:
+        # The host recognizes an alias by this summary.
+        add_new(definition.events, alias, kind._replace(summary=f"Alias of {name}."))
