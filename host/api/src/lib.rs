@@ -14,6 +14,7 @@ mod deployments;
 mod feed;
 mod history;
 mod status;
+mod subscription_problems;
 mod traces;
 mod views;
 
@@ -27,8 +28,9 @@ use std::{
 
 use futures::future::BoxFuture;
 use stead_model::{
-    Address, Command, ComponentHash, EffectId, EntityId, EntityType, Manifest, NodeId, Query,
-    RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TraceId, TypeVersion, ViewName,
+    Address, Command, ComponentHash, EffectId, EntityId, EntityType, EventNames, Manifest, NodeId,
+    Query, RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TraceId, TypeVersion,
+    ViewName,
 };
 
 pub use backup::{BackupRequest, BackupResponse, Cut, ReplicaRead};
@@ -47,6 +49,9 @@ pub use feed::{FeedEvent, FeedPage, FeedQuery};
 pub use history::{EntitySnapshot, EventPage, StoredEvent};
 pub use status::{
     DeadLetter, EntityStatus, EntityTimer, NodeCounters, NodeStatus, SubscriptionStatus,
+};
+pub use subscription_problems::{
+    ProblemCount, ProblemsBySubscription, SubscriptionProblems, SubscriptionReport,
 };
 pub use traces::{Cause, PendingRequest, SenderKind, TracedCommand};
 pub use views::{LiveQuery, LiveRows, ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus};
@@ -169,6 +174,17 @@ pub trait Service: Send + Sync + 'static {
 
     /// Returns how far the subscriptions of deployed types have read the events of each partition.
     fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>>;
+
+    /// Returns the problems that the nodes have counted. Those of nodes that don't respond are missing.
+    fn subscription_problems(&self) -> BoxFuture<'_, ProblemsBySubscription> {
+        Box::pin(async { ProblemsBySubscription::new() })
+    }
+
+    /// Returns the names of a type's events, as far as this node knows them.
+    fn event_names(&self, entity_type: &EntityType) -> Arc<EventNames> {
+        let _ = entity_type;
+        Arc::new(EventNames::of_undeployed_type())
+    }
 
     /// Pauses, resumes, resets or skips a subscription of a type.
     fn change_subscription(

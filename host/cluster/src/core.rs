@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use stead_api::{
     CallError, ClusterChangeError, CommandReply, DeployError, DrainResponse, FeedPage, FeedQuery,
-    NodeCounters, TracedCommand, ViewError,
+    NodeCounters, ProblemsBySubscription, TracedCommand, ViewError,
 };
 use stead_consensus::Consensus;
 use stead_egress::{Egress, EgressOptions};
@@ -62,6 +62,8 @@ const VIEW_CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 const NODE_CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long this node may take to apply a recorded decision.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node may take to report the problems of subscriptions.
+const PROBLEMS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The dependencies and settings of a [`Core`].
 pub struct CoreOptions<G: ActorGuests> {
@@ -389,6 +391,22 @@ impl<G: ActorGuests> Core<G> {
             query.after = page.position;
         }
         self.router.feed(&query).await
+    }
+
+    /// Adds up the problems of subscriptions that the live nodes have counted. Below [`FormatLevel::READERS`], other
+    /// nodes don't report them.
+    pub async fn subscription_problems(&self) -> ProblemsBySubscription {
+        let mut sums = self.server.entities.partitions.subscription_problems();
+        if self.level.report().cluster < FormatLevel::READERS {
+            return sums;
+        }
+        let (peers, request) = (self.level.liveness.alive_peers(), Request::SubscriptionProblems);
+        let extract = expect_response!(SubscriptionProblems);
+        let reports = self.rpc.call_all(peers, &request, PROBLEMS_TIMEOUT, extract).await;
+        for (key, problems) in reports.into_values().flatten() {
+            sums.entry(key).or_default().add(&problems);
+        }
+        sums
     }
 
     /// Returns the commands that belong to one of the traces, ordered by time. If an id is that of a request, the

@@ -8,8 +8,8 @@ use stead_api::{
 };
 use stead_consensus::Consensus;
 use stead_model::{
-    Address, Command, EffectId, EntityId, EntityType, EntryId, PartitionCount, PartitionId, Query,
-    RequestId, SubscriptionId, TraceId,
+    Address, Command, DeployedSubscription, EffectId, EntityId, EntityType, EntryId, EventNames,
+    PartitionCount, PartitionId, Query, RequestId, SubscriptionId, TraceId,
 };
 use stead_node::{ActorGuests, Partitions};
 use tokio::{sync::oneshot, time::Instant};
@@ -145,8 +145,13 @@ impl<G: ActorGuests> EntityServer<G> {
         partitions: Vec<PartitionId>,
         types: &[Arc<DeployedType>],
     ) -> Result<Vec<SubscriptionStatus>, CallError> {
-        let subscriptions: Vec<_> =
-            types.iter().flat_map(|deployed| deployed.deployed_subscriptions()).collect();
+        let with_names = |subscription: DeployedSubscription| {
+            let source = types.iter().find(|one| one.manifest.entity_type == subscription.source);
+            let names = source.map(|source| EventNames::new(&source.description, source.version));
+            (subscription, names.unwrap_or_default())
+        };
+        let subscriptions = types.iter().flat_map(|deployed| deployed.deployed_subscriptions());
+        let subscriptions: Vec<_> = subscriptions.map(with_names).collect();
         if subscriptions.is_empty() {
             return Ok(Vec::new());
         }

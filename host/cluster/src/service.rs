@@ -13,13 +13,14 @@ use stead_api::{
     Acknowledgement, BackupRequest, BackupResponse, CallError, ClusterChangeError, ClusterStatus,
     CommandReply, ComponentInfo, CreatedCluster, DeadLetter, DeferredCommand, DeployError,
     DeployedType, DrainResponse, EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage,
-    FeedQuery, LeasedEvent, LiveQuery, LiveRows, NodeCounters, NodeStatus, QuorumRecoveryReport,
-    QuorumRecoveryRequest, Service, SubscriptionStatus, TracedCommand, VersionInfo, ViewError,
-    ViewQuery, ViewStatus,
+    FeedQuery, LeasedEvent, LiveQuery, LiveRows, NodeCounters, NodeStatus, ProblemsBySubscription,
+    QuorumRecoveryReport, QuorumRecoveryRequest, Service, SubscriptionStatus, TracedCommand,
+    VersionInfo, ViewError, ViewQuery, ViewStatus,
 };
 use stead_model::{
-    Address, Command, ComponentHash, EffectId, EntityId, EntityType, Manifest, NodeId, Query,
-    RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TraceId, TypeVersion, ViewName,
+    Address, Command, ComponentHash, EffectId, EntityId, EntityType, EventNames, Manifest, NodeId,
+    Query, RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TraceId, TypeVersion,
+    ViewName,
 };
 use stead_node::{TypeChange, run_blocking};
 
@@ -237,6 +238,14 @@ impl Service for Cluster {
 
     fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
         Box::pin(self.0.core.router.subscriptions())
+    }
+
+    fn subscription_problems(&self) -> BoxFuture<'_, ProblemsBySubscription> {
+        Box::pin(self.0.core.subscription_problems())
+    }
+
+    fn event_names(&self, entity_type: &EntityType) -> Arc<EventNames> {
+        self.0.node.deployments().event_names(entity_type)
     }
 
     fn change_subscription(

@@ -1,8 +1,10 @@
 //! What all kinds of subscriptions have in common: each turns the events of one type into effects.
 
+use std::borrow::Cow;
+
 use crate::{
-    ConsumerGroup, Effect, EntityType, GroupEvent, RecordedEvent, Subscription,
-    SubscriptionControl, SubscriptionId, TimestampMs, Webhook,
+    ConsumerGroup, Effect, EntityType, EventNames, GroupEvent, KeyError, RecordedEvent,
+    Subscription, SubscriptionControl, SubscriptionId, TimestampMs, Webhook,
 };
 
 /// A deployed subscription of any kind.
@@ -40,7 +42,17 @@ impl DeployedSubscription {
         }
     }
 
-    /// Whether events with this name are sent.
+    /// The names of the events that the manifest lists.
+    #[must_use]
+    pub fn events(&self) -> Vec<&String> {
+        match &self.destination {
+            Destination::Entities(subscription) => subscription.events.keys().collect(),
+            Destination::Webhook(webhook) => webhook.events.iter().collect(),
+            Destination::ConsumerGroup(group) => group.events.iter().collect(),
+        }
+    }
+
+    /// Whether the manifest lists this name of an event.
     #[must_use]
     pub fn includes(&self, event: &str) -> bool {
         match &self.destination {
@@ -60,16 +72,26 @@ impl DeployedSubscription {
         })
     }
 
-    /// The effect that sends an event. `None` if the event is skipped.
-    #[must_use]
-    pub fn effect(&self, event: &RecordedEvent) -> Option<Effect> {
-        if !self.includes(&event.event.name) || Some(event.at) < self.since() {
-            return None;
+    /// The effect that sends an event, under the name that the manifest lists. `None` if the subscription doesn't ask
+    /// for the event.
+    ///
+    /// # Errors
+    /// If the event names no receiver.
+    pub fn effect(
+        &self,
+        event: &RecordedEvent,
+        names: &EventNames,
+    ) -> Result<Option<Effect>, KeyError> {
+        let name = names.resolve(&event.event.name, |name| self.includes(name));
+        let Some(name) = name.filter(|_| Some(event.at) >= self.since()) else { return Ok(None) };
+        let mut named = Cow::Borrowed(event);
+        if name != event.event.name {
+            name.clone_into(&mut named.to_mut().event.name);
         }
         match &self.destination {
-            Destination::Entities(subscription) => subscription.message(&self.id, event),
-            Destination::Webhook(webhook) => Some(webhook.request(event)),
-            Destination::ConsumerGroup(_) => Some(GroupEvent::effect(&self.id, event)),
+            Destination::Entities(subscription) => subscription.message(&self.id, &named),
+            Destination::Webhook(webhook) => Ok(Some(webhook.request(&named))),
+            Destination::ConsumerGroup(_) => Ok(Some(GroupEvent::effect(&self.id, &named))),
         }
     }
 }

@@ -15,8 +15,10 @@ impl FormatLevel {
     /// Nodes report their machines and handovers, and send each other copies of views. The metadata records which
     /// nodes have departed.
     pub const HANDOVER: Self = Self(3);
+    /// Views are stored with the second rules, and nodes report the problems of subscriptions.
+    pub const READERS: Self = Self(4);
     /// The highest level that this program supports.
-    pub const LATEST: Self = Self::HANDOVER;
+    pub const LATEST: Self = Self::READERS;
 }
 
 impl Default for FormatLevel {

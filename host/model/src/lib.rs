@@ -15,6 +15,7 @@ mod deployed_subscription;
 mod description;
 mod effect;
 mod entry;
+mod event_names;
 mod event_queue;
 mod feed;
 mod format_level;
@@ -50,6 +51,7 @@ pub use deployed_subscription::{DeployedSubscription, Destination};
 pub use description::{Description, DescriptionError, EventKind, Operation};
 pub use effect::{Effect, EffectError, EffectId, EffectIdError, MessageId, MessageStream};
 pub use entry::{Cause, Entry, Item, OutcomeItem, SnapshotItem};
+pub use event_names::EventNames;
 pub use event_queue::EventQueueId;
 pub use feed::{FeedPosition, FeedPositionError};
 pub use format_level::FormatLevel;
@@ -71,7 +73,7 @@ pub use random::Random;
 pub use request::{Command, EntityRequest, Query, Sender};
 pub use request_id::{RequestDigest, RequestId, RequestIdError};
 pub use subscription::{
-    EventMessage, SUBSCRIPTIONS_MAX, Subscription, SubscriptionCursor, SubscriptionId,
+    EventMessage, KeyError, SUBSCRIPTIONS_MAX, Subscription, SubscriptionCursor, SubscriptionId,
 };
 pub use subscription_control::{SubscriptionChange, SubscriptionControl, SubscriptionControls};
 pub use timer::{Timer, TimerDue, TimerId, TimerPosition, TimerSchedule};

@@ -27,8 +27,8 @@ pub struct Subscription {
     pub source: EntityType,
     /// The names of the events, each with the command that it causes.
     pub events: BTreeMap<String, String>,
-    /// The field of the event that has the id of the receiver. Without it, the receiver has the same id as the
-    /// entity that recorded the event.
+    /// The field of the event that has the id of the receiver, or a path such as `customer.id`. Without it, the
+    /// receiver has the same id as the entity that recorded the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 
@@ -61,6 +61,17 @@ pub struct EventMessage {
     pub effect: Effect,
 }
 
+/// Why an event names no receiver. The event is skipped.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum KeyError {
+    /// The event lacks the field, or the field is null.
+    #[error("the key {0:?} is missing")]
+    Missing(String),
+    /// The field has another value than an id.
+    #[error("the key {0:?} is no valid id: {1}")]
+    Invalid(String, String),
+}
+
 /// The JSON of the effect.
 #[derive(Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -90,10 +101,14 @@ impl Subscription {
         }
     }
 
-    /// The message for an event. `None` if the event's key is missing or is no valid id.
-    pub(crate) fn message(&self, id: &SubscriptionId, recorded: &RecordedEvent) -> Option<Effect> {
+    /// The message for an event. `None` if the subscription doesn't list the event.
+    pub(crate) fn message(
+        &self,
+        id: &SubscriptionId,
+        recorded: &RecordedEvent,
+    ) -> Result<Option<Effect>, KeyError> {
         let RecordedEvent { from, event, .. } = recorded;
-        let command = self.events.get(&event.name)?;
+        let Some(command) = self.events.get(&event.name) else { return Ok(None) };
         let receiver = match &self.key {
             None => from.id.clone(),
             Some(key) => receiver_id(&event.body, key)?,
@@ -106,7 +121,7 @@ impl Subscription {
             body_base64: json.is_none().then(|| STANDARD.encode(&event.body)),
         };
         let body = serde_json::to_vec(&body).expect("the keys are texts");
-        Some(Effect { kind: Message::KIND.to_owned(), body })
+        Ok(Some(Effect { kind: Message::KIND.to_owned(), body }))
     }
 }
 
@@ -132,13 +147,28 @@ pub(crate) fn check_events(
 }
 
 /// The entity id in a field of an event. A number counts as its text.
-fn receiver_id(body: &[u8], key: &str) -> Option<EntityId> {
-    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(body).ok()?;
-    let value = fields.get(key)?.get();
-    if value.starts_with(|first: char| first == '-' || first.is_ascii_digit()) {
-        return EntityId::new(value).ok();
+fn receiver_id(body: &[u8], key: &str) -> Result<EntityId, KeyError> {
+    let value = field(body, key).filter(|value| *value != "null");
+    let value = value.ok_or_else(|| KeyError::Missing(key.into()))?;
+    let invalid = |reason: String| KeyError::Invalid(key.into(), reason);
+    let id = match value.starts_with(|first: char| first == '-' || first.is_ascii_digit()) {
+        true => value.to_owned(),
+        false => serde_json::from_str(value)
+            .map_err(|_| invalid("it is neither a string nor a number".into()))?,
+    };
+    EntityId::new(&id).map_err(|error| invalid(error.to_string()))
+}
+
+/// The JSON of a field. Dots lead into nested objects, unless a field has the dots in its name.
+fn field<'a>(mut object: &'a [u8], mut path: &str) -> Option<&'a str> {
+    loop {
+        let fields: BTreeMap<String, &'a RawValue> = serde_json::from_slice(object).ok()?;
+        if let Some(value) = fields.get(path).copied() {
+            return Some(value.get());
+        }
+        let (outer, rest) = path.split_once('.')?;
+        (object, path) = (fields.get(outer).copied()?.get().as_bytes(), rest);
     }
-    EntityId::new(&serde_json::from_str::<String>(value).ok()?).ok()
 }
 
 impl SubscriptionId {
@@ -208,7 +238,7 @@ mod tests {
             destination: Destination::Entities(subscription),
             control: Default::default(),
         };
-        subscription.effect(&event)
+        subscription.effect(&event, &crate::EventNames::default()).ok()?
     }
 
     fn message(key: Option<&str>, event: &str, body: &str) -> Option<Message> {
@@ -239,6 +269,17 @@ mod tests {
             Some("customer/98765432109876543210")
         );
         assert_eq!(receiver(None, "{}").as_deref(), Some("customer/7"));
+    }
+
+    #[test]
+    fn key_with_dots_names_a_nested_field() {
+        let receiver = |body: &str| receiver_id(body.as_bytes(), "a.b").map(|id| id.to_string());
+        assert_eq!(receiver(r#"{"a": {"b": "ann"}}"#), Ok("ann".into()));
+        assert_eq!(receiver(r#"{"a": {"b": "ann"}, "a.b": 7}"#), Ok("7".into()));
+        for body in [r#"{"a": {"b": null}}"#, r#"{"a": "b"}"#, r#"{"b": 1}"#] {
+            assert_eq!(receiver(body), Err(KeyError::Missing("a.b".into())), "{body}");
+        }
+        assert!(matches!(receiver(r#"{"a": {"b": {}}}"#), Err(KeyError::Invalid(..))));
     }
 
     #[test]

@@ -9,8 +9,8 @@ use std::{
 
 use stead_api::{ComponentInfo, DeployError, DeployedType, VersionInfo};
 use stead_model::{
-    ComponentHash, EntityType, Manifest, SubscriptionChange, SubscriptionControls, SubscriptionId,
-    TimestampMs, TypeVersion, topic,
+    ComponentHash, EntityType, EventNames, Manifest, SubscriptionChange, SubscriptionControls,
+    SubscriptionId, TimestampMs, TypeVersion, topic,
 };
 use stead_partition::{Deployment, ServiceChange};
 use stead_sandbox::Sandbox;
@@ -42,6 +42,8 @@ pub struct Deployments {
     applying: Mutex<()>,
     metadata: Mutex<BTreeMap<EntityType, TypeMetadata>>,
     deployed: RwLock<Arc<Vec<Arc<DeployedType>>>>,
+    /// The names of the events of the types that were loaded or undeployed.
+    event_names: Mutex<BTreeMap<EntityType, Arc<EventNames>>>,
     /// Types whose current version could not be loaded, and why.
     load_errors: Mutex<BTreeMap<EntityType, String>>,
 }
@@ -63,6 +65,7 @@ impl Deployments {
             applying: Mutex::default(),
             metadata: Mutex::default(),
             deployed: RwLock::default(),
+            event_names: Mutex::default(),
             load_errors: Mutex::default(),
         }
     }
@@ -94,6 +97,18 @@ impl Deployments {
             current: metadata.current == Some(version.version),
         });
         Ok(infos.collect())
+    }
+
+    /// The names of a type's events, as far as this node knows them.
+    #[must_use]
+    pub fn event_names(&self, entity_type: &EntityType) -> Arc<EventNames> {
+        let names = self.event_names.lock().unwrap_or_else(PoisonError::into_inner);
+        names.get(entity_type).cloned().unwrap_or_default()
+    }
+
+    fn set_event_names(&self, entity_type: &EntityType, names: EventNames) {
+        let mut all = self.event_names.lock().unwrap_or_else(PoisonError::into_inner);
+        all.insert(entity_type.clone(), Arc::new(names));
     }
 
     /// Why the current version of a type can't be loaded. An earlier version may be served.
@@ -238,6 +253,7 @@ impl Deployments {
     fn deploy(
         &self,
         version: &VersionMetadata,
+        newest_version: TypeVersion,
         subscription_controls: SubscriptionControls,
         component: Component,
     ) {
@@ -251,9 +267,11 @@ impl Deployments {
             description: component.description(),
         };
         let entity_type = deployed.manifest.entity_type.clone();
+        self.set_event_names(&entity_type, EventNames::new(&deployed.description, newest_version));
         self.partitions.change_service(&ServiceChange::Deploy(Deployment {
             entity_type: entity_type.clone(),
             version: deployed.version,
+            newest_version,
             component: DeployedComponent { component, entity_type: entity_type.clone() },
             description: Arc::new(deployed.description.clone()),
             manifest: Arc::new(deployed.manifest.clone()),
@@ -315,12 +333,12 @@ impl TypeCatalog for Deployments {
             return Ok(());
         }
         let current = metadata.current().cloned();
-        let controls = metadata.subscription_controls.clone();
+        let (controls, newest_version) = (metadata.subscription_controls.clone(), metadata.last);
         current.iter().for_each(|version| self.require_authentication(&version.manifest));
         self.metadata().insert(entity_type.clone(), metadata);
         match current {
             Some(version) => match self.load_stored(version.component) {
-                Ok(component) => self.deploy(&version, controls, component),
+                Ok(component) => self.deploy(&version, newest_version, controls, component),
                 Err(error) => {
                     self.load_errors().insert(entity_type.clone(), error.to_string());
                     return Err(error);
@@ -330,6 +348,7 @@ impl TypeCatalog for Deployments {
                 // Unpublish first: while a type is published, callers retry on a partition
                 // that doesn't know it.
                 self.publish(entity_type, None);
+                self.set_event_names(entity_type, EventNames::of_undeployed_type());
                 self.partitions.change_service(&ServiceChange::Undeploy(entity_type.clone()));
             }
         }

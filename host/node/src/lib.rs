@@ -24,6 +24,7 @@ mod route_conflict;
 mod sandbox_guests;
 mod scheduler;
 mod status;
+mod subscription_problems;
 mod subscription_status;
 mod ticker;
 mod type_catalog;

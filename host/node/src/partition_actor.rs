@@ -23,7 +23,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::{
     alarm::Alarm, clock::Clock, partition_events::PartitionEvents, partition_store::PartitionStore,
-    scheduler::Task,
+    scheduler::Task, subscription_problems::ProblemCounter,
 };
 
 /// The most requests that one turn takes out of the inbox.
@@ -69,6 +69,13 @@ struct TurnState<G: ActorGuests> {
     actions: Vec<Action<Caller>>,
 }
 
+/// Where all partitions of a node report to.
+pub(crate) struct Outlets {
+    pub alarm: Arc<Alarm>,
+    pub deliveries: mpsc::UnboundedSender<Delivery>,
+    pub problems: Arc<ProblemCounter>,
+}
+
 /// One partition on this node.
 pub struct PartitionActor<G: ActorGuests> {
     id: PartitionId,
@@ -78,6 +85,8 @@ pub struct PartitionActor<G: ActorGuests> {
     events: Weak<PartitionEvents<G>>,
     /// Takes what is sent for the entities' effects.
     deliveries: mpsc::UnboundedSender<Delivery>,
+    /// Shared by all partitions of the node.
+    problems: Arc<ProblemCounter>,
     inbox: Mutex<Inbox<G::Component>>,
     /// The most requests in the inbox. The engine's mailboxes can hold as many more.
     inbox_max: usize,
@@ -98,10 +107,9 @@ impl<G: ActorGuests> PartitionActor<G> {
         id: PartitionId,
         consensus: Consensus,
         clock: Clock,
-        alarm: Arc<Alarm>,
         config: EngineConfig,
         events: &Arc<PartitionEvents<G>>,
-        deliveries: mpsc::UnboundedSender<Delivery>,
+        Outlets { alarm, deliveries, problems }: Outlets,
     ) -> Self {
         let inbox = Inbox {
             requests: VecDeque::new(),
@@ -134,6 +142,7 @@ impl<G: ActorGuests> PartitionActor<G> {
             alarm,
             events: Arc::downgrade(events),
             deliveries,
+            problems,
         }
     }
 
@@ -329,6 +338,9 @@ impl<G: ActorGuests> PartitionActor<G> {
         let needs_turn = call(processor, &mut context, actions);
         for action in actions.drain(..) {
             self.execute(action);
+        }
+        for problem in processor.take_problems() {
+            self.problems.record(self.id, &problem, self.clock.now());
         }
         let counters = processor.counters(guests);
         let needs_ticks = counters.active + counters.queued + counters.memory_bytes > 0

@@ -129,13 +129,13 @@ impl EngineStore for PartitionStore {
         // The position is in this replica's committed log, so it can't be lost.
         let page = page.ok_or_else(|| fault(format!("the feed has no position {after}")))?;
         let events = page.events.into_iter().map(|event| {
-            let StoredEvent { sequence, at, name, body, cause, .. } = event.event;
+            let StoredEvent { sequence, at, name, body, cause, version, .. } = event.event;
             let CausingCommand { request_id, cause } =
                 cause.ok_or_else(|| fault("an event has no cause"))?;
             let from = event.address;
             let trace = cause.effect_trace(&from, &request_id);
             let recorded = RecordedEvent { from, sequence, at, event: Event { name, body } };
-            Ok(FeedEvent { recorded, trace })
+            Ok(FeedEvent { recorded, version, trace })
         });
         let events = events.collect::<Result<_, _>>()?;
         Ok(FeedPage { events, position: page.position, is_last: page.is_last })

@@ -12,13 +12,15 @@ use std::{
 
 use stead_api::{
     CallError, CommandReply, DeadLetter, DeferredCommand, EntitySnapshot, EntityStatus,
-    EntityTimer, EventPage, FeedPage, FeedQuery, SubscriptionStatus, TracedCommand,
+    EntityTimer, EventPage, FeedPage, FeedQuery, ProblemsBySubscription, SubscriptionStatus,
+    TracedCommand,
 };
 use stead_consensus::Consensus;
 use stead_journal::{FeedFilter, JournalError, StoreReader};
 use stead_model::{
-    Address, Command, DeployedSubscription, EffectId, EntityId, EntityRequest, EntityType, Message,
-    PartitionCount, PartitionId, Query, RequestId, SubscriptionId, TimestampMs, TraceId,
+    Address, Command, DeployedSubscription, EffectId, EntityId, EntityRequest, EntityType,
+    EventNames, Message, PartitionCount, PartitionId, Query, RequestId, SubscriptionId,
+    TimestampMs, TraceId,
 };
 use stead_partition::{Counters, Delivery, EngineConfig, Response, SendResult, ServiceChange};
 use tokio::{sync::mpsc, time::Instant};
@@ -30,9 +32,10 @@ use crate::{
     causes,
     clock::Clock,
     entity_reader, entity_timers,
-    partition_actor::{ActorGuests, PartitionActor},
+    partition_actor::{ActorGuests, Outlets, PartitionActor},
     partition_events::PartitionEvents,
     scheduler::RunQueue,
+    subscription_problems::ProblemCounter,
     subscription_status,
 };
 
@@ -60,6 +63,7 @@ struct Inner<G: ActorGuests> {
     timeout: Duration,
     /// Returns what is sent for the entities' effects. Taken by the first caller.
     deliveries: Mutex<Option<mpsc::UnboundedReceiver<Delivery>>>,
+    problems: Arc<ProblemCounter>,
     is_stopping: AtomicBool,
 }
 
@@ -82,6 +86,7 @@ impl<G: ActorGuests> Partitions<G> {
         let incident_prefix: Arc<str> = format!("{node}-{:x}", clock.now().get()).into();
         let (sender, deliveries) = mpsc::unbounded_channel();
         let alarm = Arc::<Alarm>::default();
+        let problems = Arc::<ProblemCounter>::default();
         let actors = count.all().map(|id| {
             let config = EngineConfig {
                 incident_prefix: format!("{incident_prefix}-{id}").into(),
@@ -89,8 +94,12 @@ impl<G: ActorGuests> Partitions<G> {
                 partitions: count,
                 ..config.clone()
             };
-            let (sender, alarm) = (sender.clone(), Arc::clone(&alarm));
-            PartitionActor::new(id, consensus.clone(), clock.clone(), alarm, config, events, sender)
+            let outlets = Outlets {
+                alarm: Arc::clone(&alarm),
+                deliveries: sender.clone(),
+                problems: Arc::clone(&problems),
+            };
+            PartitionActor::new(id, consensus.clone(), clock.clone(), config, events, outlets)
         });
         let queue = RunQueue::new(actors.collect());
         events.connect(&queue);
@@ -106,6 +115,7 @@ impl<G: ActorGuests> Partitions<G> {
             incident_prefix,
             timeout: Duration::from_millis(config.requests.deadline_ms_max),
             deliveries: Mutex::new(Some(deliveries)),
+            problems,
             is_stopping: AtomicBool::new(false),
         }))
     }
@@ -316,7 +326,7 @@ impl<G: ActorGuests> Partitions<G> {
     pub async fn subscriptions(
         &self,
         partitions: Vec<PartitionId>,
-        subscriptions: Vec<DeployedSubscription>,
+        subscriptions: Vec<(DeployedSubscription, EventNames)>,
     ) -> Result<Vec<SubscriptionStatus>, CallError> {
         let mut statuses = Vec::new();
         let subscriptions = Arc::new(subscriptions);
@@ -328,6 +338,12 @@ impl<G: ActorGuests> Partitions<G> {
             statuses.extend(self.read(partition, read).await?);
         }
         Ok(statuses)
+    }
+
+    /// Returns the problems of subscriptions that this node has counted as a leader.
+    #[must_use]
+    pub fn subscription_problems(&self) -> ProblemsBySubscription {
+        self.0.problems.problems()
     }
 
     /// Drops a dead letter that an entity sent, or sends it again. Returns whether it exists.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stead_api::SubscriptionStatus;
 use stead_journal::{FeedFilter, FeedLimits, JournalError, StoreReader, StoredEvent};
 use stead_model::{
-    DeployedSubscription, EffectId, Event, FeedPosition, PartitionId, RecordedEvent,
+    DeployedSubscription, EffectId, Event, EventNames, FeedPosition, PartitionId, RecordedEvent,
     SubscriptionId, TimestampMs,
 };
 
@@ -13,14 +13,14 @@ use stead_model::{
 const READ_MAX: usize = 128;
 const READ_BYTES_MAX: usize = 256 << 10;
 
-/// The status of each subscription in one partition.
+/// The status of each subscription in one partition. Each comes with the names of its source's events.
 pub(crate) fn read(
     store: &StoreReader,
     partition: PartitionId,
-    subscriptions: &[DeployedSubscription],
+    subscriptions: &[(DeployedSubscription, EventNames)],
 ) -> Result<Vec<SubscriptionStatus>, JournalError> {
     let (unaccepted, blocked) = (unaccepted_events(store)?, store.blocked_queues()?);
-    let status = |subscription: &DeployedSubscription| {
+    let status = |(subscription, names): &(DeployedSubscription, EventNames)| {
         let blocked = blocked.iter().filter(|(queue, _)| queue.subscription() == subscription.id);
         Ok(SubscriptionStatus {
             subscription: subscription.id.to_string(),
@@ -31,7 +31,7 @@ pub(crate) fn read(
             unaccepted: unaccepted.get(&subscription.id).copied().unwrap_or_default(),
             blocked_queues: blocked.clone().count() as u64,
             parked: blocked.map(|(_, parked)| parked).sum(),
-            unsent_since: unsent_since(store, subscription)?,
+            unsent_since: unsent_since(store, subscription, names)?,
         })
     };
     subscriptions.iter().map(status).collect()
@@ -54,6 +54,7 @@ fn unaccepted_events(store: &StoreReader) -> Result<BTreeMap<SubscriptionId, u64
 fn unsent_since(
     store: &StoreReader,
     subscription: &DeployedSubscription,
+    names: &EventNames,
 ) -> Result<Option<TimestampMs>, JournalError> {
     let filter = FeedFilter { types: [subscription.source.clone()].into() };
     let cursor = store.subscription_cursor(&subscription.id)?;
@@ -65,7 +66,7 @@ fn unsent_since(
             let event = Event { name, body };
             let event = RecordedEvent { from: stored.address, sequence, at, event };
             // Some events are skipped, such as those without a valid key.
-            subscription.effect(&event).map(|_| at)
+            subscription.effect(&event, names).ok()?.map(|_| at)
         });
         if unsent.is_some() || page.is_last {
             return Ok(unsent);

@@ -13,6 +13,8 @@ pub struct Deployment<Component> {
     pub entity_type: EntityType,
     /// The deployed version.
     pub version: TypeVersion,
+    /// The highest version so far. After a rollback, it is not the deployed version.
+    pub newest_version: TypeVersion,
     /// The loaded component.
     pub component: Component,
     /// The component's commands, queries and events.

@@ -53,7 +53,8 @@ impl FeedCache {
                 if !is_purged && is_subscribed(&outcome.address.entity_type, event) {
                     let (from, sequence) = (outcome.address.clone(), SequenceNumber(sequence));
                     let recorded = RecordedEvent { from, sequence, at, event: event.clone() };
-                    events.push((number, FeedEvent { recorded, trace: outcome.effect_trace() }));
+                    let (version, trace) = (outcome.version, outcome.effect_trace());
+                    events.push((number, FeedEvent { recorded, version, trace }));
                 }
             }
         }

@@ -34,6 +34,7 @@ mod read_index;
 mod response;
 mod retry_delay;
 mod store;
+mod subscription_problem;
 mod subscriptions;
 mod timeout_budget;
 mod timer_queue;
@@ -55,5 +56,6 @@ pub use store::{
     DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
     StoreReader, StoredSnapshot,
 };
+pub use subscription_problem::{ProblemKind, SubscriptionProblem};
 pub use subscriptions::SUBSCRIBED_BYTES_MAX;
 pub use timeout_budget::TimeoutBudget;

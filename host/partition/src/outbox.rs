@@ -46,8 +46,8 @@ use self::{
     quotas::{Quotas, SUBSCRIPTION_MAX},
 };
 use crate::{
-    Delivery, EngineConfig, GroupDelivery, HttpDelivery, PendingEffect, PlantedBug, StoreFault,
-    StoreReader,
+    Delivery, EngineConfig, GroupDelivery, HttpDelivery, PendingEffect, PlantedBug, ProblemKind,
+    StoreFault, StoreReader, SubscriptionProblem,
     retry_delay::{retry_delay_ms, with_jitter},
 };
 
@@ -150,6 +150,13 @@ impl PendingRequest {
         self.from == other.from && self.receiver() == other.receiver()
     }
 
+    /// A failed attempt, if the request sends an event of a subscription.
+    fn failure(&self, reason: &str) -> Option<SubscriptionProblem> {
+        let subscription = self.subscription.clone()?;
+        let error = format!("an event of {}: {reason}", self.from);
+        Some(SubscriptionProblem { subscription, kind: ProblemKind::Failed, error })
+    }
+
     fn receiver(&self) -> Receiver {
         receiver_of(&self.request, self.subscription.as_ref())
     }
@@ -194,6 +201,8 @@ pub struct Outbox {
     partitions: PartitionCount,
     limits: OutboxLimits,
     pub quotas: Quotas,
+    /// The failures of subscriptions that the node has not taken yet.
+    pub problems: Vec<SubscriptionProblem>,
     planted_bug: Option<PlantedBug>,
     messages: BTreeMap<EffectId, PendingRequest>,
     /// The messages from one entity to one receiver, oldest first. Only the first is in `due`; later messages may be
@@ -223,6 +232,7 @@ impl Outbox {
             partitions: config.partitions,
             limits: config.outbox,
             quotas: Quotas::new(config.outbox),
+            problems: Vec::new(),
             planted_bug: config.planted_bug.filter(|bug| config.has_bug(*bug)),
             messages: BTreeMap::new(),
             pairs: HashMap::new(),
@@ -582,6 +592,9 @@ impl Outbox {
         let Some(pending) = self.messages.get_mut(&id) else { return };
         pending.failures += 1;
         let mut delay_ms = retry_delay_ms(pending.failures);
+        // Other errors are usual while leaders change.
+        let is_problem =
+            !matches!(error, SendError::Other(_)) || pending.failures >= RECEIVER_FAILURES_MAX;
         let (reason, is_given_up) = match (error, &pending.request) {
             (SendError::Other(reason), _) => {
                 // The receiver didn't get the request.
@@ -610,6 +623,7 @@ impl Outbox {
         let (from, to) = (&pending.from, pending.request.receiver_text());
         tracing::debug!(%from, to, failures = pending.failures, reason, "a request failed");
         if !is_given_up {
+            self.problems.extend(pending.failure(&reason).filter(|_| is_problem));
             self.due.insert((now.plus_ms(delay_ms), id));
         } else if pending.response.is_none()
             && let OutgoingRequest::Http(_) = pending.request
@@ -625,6 +639,7 @@ impl Outbox {
         let Some(pending) = self.messages.get(&id) else { return };
         let (from, to) = (&pending.from, pending.request.receiver_text());
         tracing::warn!(%from, to, reason, "a request has become a dead letter");
+        self.problems.extend(pending.failure(&reason));
         let response = pending.response.as_deref();
         let response = response.and_then(|body| pending.request.response_effect(from, body));
         let pair = (from.clone(), pending.receiver());

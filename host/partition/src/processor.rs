@@ -11,14 +11,14 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 
 use stead_model::{
-    Address, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage, Item, LogIndex,
-    RequestId, Term, Timer, TimestampMs,
+    Address, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage, EventNames, Item,
+    LogIndex, RequestId, Term, Timer, TimestampMs,
 };
 
 use crate::{
     Action, AppendError, BatchNumber, ConfirmationId, Counters, Delivery, Deployment, Engine,
     EngineConfig, EngineContext, Guests, Input, PendingEffect, PlantedBug, RequestEnvelope,
-    Response, SendError, ServiceChange, StoreReader,
+    Response, SendError, ServiceChange, StoreReader, SubscriptionProblem,
     outbox::{CompletedEffect, DeadLetter, DeferredResult, Outbox},
     read_index::UnconfirmedResponses,
     subscriptions::Subscriptions,
@@ -87,6 +87,8 @@ pub struct Context<'a, G, S> {
 pub struct PartitionProcessor<G: Guests, C> {
     config: EngineConfig,
     deployments: BTreeMap<EntityType, Deployment<G::Component>>,
+    /// The names of the events of the deployed and the undeployed types.
+    event_names: BTreeMap<EntityType, EventNames>,
     is_draining: bool,
     /// Set while this node leads the partition.
     leadership: Option<LeaderTerm<G, C>>,
@@ -132,6 +134,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         Self {
             config,
             deployments: BTreeMap::new(),
+            event_names: BTreeMap::new(),
             is_draining: false,
             leadership: None,
             read_index: UnconfirmedResponses::default(),
@@ -304,6 +307,14 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         }
     }
 
+    /// Takes the problems of subscriptions since the last call.
+    pub fn take_problems(&mut self) -> Vec<SubscriptionProblem> {
+        let Some(LeaderTerm { subscriptions, outbox, .. }) = &mut self.leadership else {
+            return Vec::new();
+        };
+        subscriptions.problems.drain(..).chain(outbox.problems.drain(..)).collect()
+    }
+
     /// Reads events for subscriptions, and has the engine append the messages that they cause.
     fn read_subscribed_events<S: StoreReader>(
         &mut self,
@@ -445,6 +456,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             in_flight: VecDeque::new(),
             unapplied: VecDeque::new(),
         });
+        if let Some(leadership) = &mut self.leadership {
+            leadership.subscriptions.event_names.clone_from(&self.event_names);
+        }
         let deployments: Vec<_> = self.deployments.values().cloned().collect();
         for deployment in deployments {
             self.subscribe(&deployment);
@@ -463,6 +477,13 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         }
     }
 
+    fn set_event_names(&mut self, entity_type: &EntityType, names: EventNames) {
+        if let Some(leadership) = &mut self.leadership {
+            leadership.subscriptions.event_names.insert(entity_type.clone(), names.clone());
+        }
+        self.event_names.insert(entity_type.clone(), names);
+    }
+
     fn change<S: StoreReader>(
         &mut self,
         change: ServiceChange<G::Component>,
@@ -471,10 +492,13 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         match &change {
             ServiceChange::Deploy(deployment) => {
                 self.deployments.insert(deployment.entity_type.clone(), deployment.clone());
+                let names = EventNames::new(&deployment.description, deployment.newest_version);
+                self.set_event_names(&deployment.entity_type, names);
                 self.subscribe(deployment);
             }
             ServiceChange::Undeploy(entity_type) => {
                 self.deployments.remove(entity_type);
+                self.set_event_names(entity_type, EventNames::of_undeployed_type());
                 if let Some(leadership) = &mut self.leadership {
                     leadership.subscriptions.undeploy(entity_type);
                 }

@@ -96,6 +96,8 @@ pub struct FeedPage {
 pub struct FeedEvent {
     /// The event.
     pub recorded: RecordedEvent,
+    /// The version of the type that recorded the event.
+    pub version: TypeVersion,
     /// The trace context of what the event causes.
     pub trace: TraceContext,
 }

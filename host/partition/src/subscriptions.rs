@@ -16,13 +16,14 @@ mod tests;
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use stead_model::{
-    DeployedSubscription, EntityType, EntryId, EventMessage, FeedPosition, Item, LogIndex,
-    Manifest, SubscriptionControls, SubscriptionCursor, SubscriptionId, TimestampMs,
+    DeployedSubscription, EntityType, EntryId, EventMessage, EventNames, FeedPosition, Item,
+    KeyError, LogIndex, Manifest, SubscriptionControls, SubscriptionCursor, SubscriptionId,
+    TimestampMs,
 };
 
 use crate::{
-    BatchNumber, FeedPage, PlantedBug, StoreFault, StoreReader, feed_cache::FeedCache,
-    outbox::Outbox,
+    BatchNumber, FeedEvent, FeedPage, PlantedBug, ProblemKind, StoreFault, StoreReader,
+    SubscriptionProblem, feed_cache::FeedCache, outbox::Outbox,
 };
 
 /// The most events that a subscription reads at once.
@@ -45,6 +46,10 @@ pub struct Subscriptions {
     /// The store's applied index at the last read.
     applied: LogIndex,
     cache: FeedCache,
+    /// The names of the events of each type that this node has loaded.
+    pub event_names: BTreeMap<EntityType, EventNames>,
+    /// The problems that the node has not taken yet.
+    pub problems: Vec<SubscriptionProblem>,
     planted_bug: Option<PlantedBug>,
 }
 
@@ -128,7 +133,10 @@ impl Subscriptions {
         self.cache.append(batch, appended_at, items, |source, event| {
             let mut active = self.readers.iter().filter_map(FeedReader::active_subscription);
             active.any(|subscription| {
-                subscription.source == *source && subscription.includes(&event.name)
+                let includes = |name: &str| subscription.includes(name);
+                let is_alias = |names: &EventNames| names.others(&event.name).any(includes);
+                subscription.source == *source
+                    && (includes(&event.name) || self.event_names.get(source).is_some_and(is_alias))
             })
         });
     }
@@ -156,6 +164,7 @@ impl Subscriptions {
         let mut messages: usize = self.readers.iter().map(|reader| reader.messages.len()).sum();
         // Subscriptions that have read everything continue at the same position.
         let mut pages = BTreeMap::new();
+        let no_names = EventNames::default();
         let (count, first) = (self.readers.len(), self.first);
         for index in (0..count).map(|nth| (first + nth) % count) {
             let Some(reader) = self.readers.get_mut(index) else { continue };
@@ -189,8 +198,17 @@ impl Subscriptions {
                     })
                 }
             };
+            let names = self.event_names.get(source).unwrap_or(&no_names);
+            if page.events.iter().any(|event| may_be_renamed(subscription, names, event)) {
+                // The deployment of the event's version causes the next turn.
+                continue;
+            }
             let caused = page.events.iter().filter_map(|event| {
-                let effect = subscription.effect(&event.recorded)?;
+                let effect =
+                    subscription.effect(&event.recorded, names).unwrap_or_else(|error| {
+                        self.problems.push(skipped(subscription, event, &error));
+                        None
+                    })?;
                 let (from, trace) = (event.recorded.from.clone(), event.trace);
                 Some(EventMessage { from, trace, effect })
             });
@@ -256,6 +274,29 @@ impl Subscriptions {
                 && reader.can_read(self.applied, &self.cache)
                 && outbox.has_space_for(&reader.id);
         }
+    }
+}
+
+/// Whether an event may have a new name of a subscribed event. An earlier leader had a version of the type that this node
+/// has not loaded yet.
+fn may_be_renamed(
+    subscription: &DeployedSubscription,
+    names: &EventNames,
+    event: &FeedEvent,
+) -> bool {
+    let name = &event.recorded.event.name;
+    !names.knows(name, event.version) && !subscription.includes(name)
+}
+
+fn skipped(
+    subscription: &DeployedSubscription,
+    FeedEvent { recorded, .. }: &FeedEvent,
+    error: &KeyError,
+) -> SubscriptionProblem {
+    SubscriptionProblem {
+        subscription: subscription.id.clone(),
+        kind: ProblemKind::Skipped,
+        error: format!("event {} of {}: {error}", recorded.sequence, recorded.from),
     }
 }
 

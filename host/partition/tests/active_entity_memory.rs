@@ -217,6 +217,7 @@ fn engine() -> Engine<EmptyGuests, ()> {
     let deployment = Deployment {
         entity_type: entity_type.clone(),
         version: TypeVersion(1),
+        newest_version: TypeVersion(1),
         component: (),
         description: Arc::new(Description { commands: vec![add], ..Description::default() }),
         manifest: Arc::new(Manifest::new(entity_type)),

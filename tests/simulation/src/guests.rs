@@ -48,6 +48,7 @@ pub fn deployment(version: TypeVersion) -> Deployment<()> {
     Deployment {
         entity_type: manifest().entity_type,
         version,
+        newest_version: version,
         component: (),
         description: Arc::new(Description {
             commands: COMMANDS.map(operation).into(),

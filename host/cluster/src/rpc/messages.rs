@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use stead_api::{
     Acknowledgement, BackupResponse, CallError, ClusterChangeError, CommandReply, DeadLetter,
     DeferredCommand, DeployError, DrainResponse, EntitySnapshot, EntityStatus, EntityTimer,
-    EventPage, FeedPage, FeedQuery, LeasedEvent, NodeCounters, ReplicaRead, SubscriptionStatus,
-    TargetPlacement, TracedCommand, ViewError,
+    EventPage, FeedPage, FeedQuery, LeasedEvent, NodeCounters, ProblemsBySubscription, ReplicaRead,
+    SubscriptionStatus, TargetPlacement, TracedCommand, ViewError,
 };
 use stead_consensus::GroupStatus;
 use stead_model::{
@@ -133,6 +133,10 @@ pub enum Request {
     NodeDetails,
     /// Return a part of the receiver's copy of a view.
     ViewCopy(CopyRequest),
+
+    // Since `FormatLevel::READERS`:
+    /// Return the problems of subscriptions that the receiver has counted.
+    SubscriptionProblems,
 }
 
 /// The response to a request of the corresponding kind.
@@ -190,6 +194,7 @@ pub enum Response {
     ReplicaData(Result<BackupResponse, CallError>),
     NodeDetails(NodeHealth, NodeDetails),
     ViewCopy(CopyPart),
+    SubscriptionProblems(ProblemsBySubscription),
 }
 
 /// A part of a component.

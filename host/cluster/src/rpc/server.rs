@@ -289,6 +289,10 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
                 })
             }
             .boxed(),
+            Request::SubscriptionProblems => {
+                let problems = self.entities.partitions.subscription_problems();
+                std::future::ready(Response::SubscriptionProblems(problems)).boxed()
+            }
             Request::NodeCounters => {
                 std::future::ready(Response::NodeCounters((self.counters)())).boxed()
             }

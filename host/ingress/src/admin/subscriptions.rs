@@ -6,7 +6,7 @@ use axum::{
 };
 use http::StatusCode;
 use serde::Serialize;
-use stead_api::SubscriptionStatus;
+use stead_api::SubscriptionReport;
 use stead_model::{SubscriptionChange, TimestampMs, parse_timestamp};
 
 use super::{AdminState, extract::AdminResult};
@@ -15,14 +15,15 @@ use crate::{problem::Problem, query_pairs};
 /// The response to a listing.
 #[derive(Serialize)]
 pub struct SubscriptionList {
-    subscriptions: Vec<SubscriptionStatus>,
+    subscriptions: Vec<SubscriptionReport>,
 }
 
 /// `GET /subscriptions`: how far each subscription has read the events of each partition.
 pub async fn list(State(admin): State<AdminState>) -> AdminResult<Json<SubscriptionList>> {
-    let subscriptions = admin.service.subscriptions().await;
-    let subscriptions = subscriptions.map_err(|error| admin.call_problem(error))?;
-    Ok(Json(SubscriptionList { subscriptions }))
+    let (statuses, problems) =
+        tokio::join!(admin.service.subscriptions(), admin.service.subscription_problems());
+    let statuses = statuses.map_err(|error| admin.call_problem(error))?;
+    Ok(Json(SubscriptionList { subscriptions: SubscriptionReport::join(statuses, problems) }))
 }
 
 /// `POST /subscriptions/{type}/{name}/{change}?to=TIME`: pauses, resumes, resets or skips a subscription.

@@ -16,7 +16,7 @@ use prometheus_client::{
     },
     registry::Registry,
 };
-use stead_api::{ClusterStatus, NodeLiveness, NodeStatus, Service, SubscriptionStatus, ViewStatus};
+use stead_api::{ClusterStatus, NodeLiveness, NodeStatus, Service, SubscriptionReport, ViewStatus};
 use tokio::time::timeout;
 
 use super::request_metrics;
@@ -28,9 +28,10 @@ const DEAD_LETTERS_MAX: usize = 100;
 type Gauges = Family<[(&'static str, String); 1], Gauge<f64, AtomicU64>>;
 
 pub async fn scrape(State(service): State<Arc<dyn Service>>) -> impl IntoResponse {
-    let (cluster, subscriptions, dead_letters) = tokio::join!(
+    let (cluster, subscriptions, problems, dead_letters) = tokio::join!(
         timeout(CLUSTER_TIMEOUT, service.cluster_status()),
         timeout(CLUSTER_TIMEOUT, service.subscriptions()),
+        timeout(CLUSTER_TIMEOUT, service.subscription_problems()),
         timeout(CLUSTER_TIMEOUT, service.dead_letters(None, DEAD_LETTERS_MAX)),
     );
     let mut metrics = Metrics(Registry::with_prefix("stead"));
@@ -41,7 +42,10 @@ pub async fn scrape(State(service): State<Arc<dyn Service>>) -> impl IntoRespons
         metrics.add_cluster(&cluster);
     }
     if let Ok(Ok(subscriptions)) = subscriptions {
-        metrics.add_subscriptions(&subscriptions);
+        metrics.add_subscriptions(&SubscriptionReport::join(
+            subscriptions,
+            problems.unwrap_or_default(),
+        ));
     }
     if let Ok(Ok(letters)) = dead_letters {
         metrics.gauge(
@@ -136,15 +140,19 @@ impl Metrics {
         }
     }
 
-    fn add_subscriptions(&mut self, statuses: &[SubscriptionStatus]) {
+    fn add_subscriptions(&mut self, reports: &[SubscriptionReport]) {
         let lags =
             self.gauges("cluster_subscription_lag_seconds", "Age of the oldest unsent event");
         let unaccepted =
             self.gauges("cluster_subscription_unaccepted_events", "Events that are being sent");
         let parked =
             self.gauges("cluster_subscription_parked_events", "Events behind dead letters");
+        let skipped =
+            self.gauges("cluster_subscription_skipped_events", "Events without a valid key");
+        let failed =
+            self.gauges("cluster_subscription_failed_attempts", "Failed attempts to send events");
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        for status in statuses {
+        for SubscriptionReport { status, problems } in reports {
             let labels = [("subscription", status.subscription.clone())];
             let unsent_since =
                 status.unsent_since.map_or(now, |since| Duration::from_millis(since.get()));
@@ -152,6 +160,8 @@ impl Metrics {
             lag.set(lag.get().max(now.saturating_sub(unsent_since).as_secs_f64()));
             unaccepted.get_or_create(&labels).inc_by(status.unaccepted as f64);
             parked.get_or_create(&labels).inc_by(status.parked as f64);
+            skipped.get_or_create(&labels).inc_by(problems.skipped.count as f64);
+            failed.get_or_create(&labels).inc_by(problems.failures.count as f64);
         }
     }
 

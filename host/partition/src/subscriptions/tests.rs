@@ -30,8 +30,8 @@ fn add_order(store: &MemoryStore, index: u64) {
     let trace = TraceContext::start(&from, &RequestId::Generated(1));
     let event = Event { name: "placed".into(), body: br#"{"customer": "ann"}"#.to_vec() };
     let (sequence, at) = (SequenceNumber(1), TimestampMs(index));
-    let recorded = RecordedEvent { from, sequence, at, event };
-    store.feed.borrow_mut().push((position(index), FeedEvent { recorded, trace }));
+    let (recorded, version) = (RecordedEvent { from, sequence, at, event }, TypeVersion(0));
+    store.feed.borrow_mut().push((position(index), FeedEvent { recorded, version, trace }));
 }
 
 fn empty_outbox() -> Outbox {
@@ -80,6 +80,30 @@ fn each_event_is_recorded_once_with_its_position() {
     assert_eq!(recorded(&mut subscriptions), [(position(3), vec!["order/3".to_owned()])]);
     subscriptions.read(&store, LogIndex(4), &outbox).expect("readable");
     assert!(!subscriptions.must_record() && !subscriptions.needs_turn());
+}
+
+/// A new leader may read the events of a version before its node has loaded that version.
+#[test]
+fn event_with_an_unknown_name_waits_for_its_version() {
+    let (store, outbox) = (MemoryStore::default(), empty_outbox());
+    let mut subscriptions = Subscriptions::default();
+    subscriptions.deploy(&manifest("ordered"), &[].into());
+    add_order(&store, 1);
+    store.feed.borrow_mut().iter_mut().for_each(|(_, event)| event.version = TypeVersion(2));
+    subscriptions.read(&store, LogIndex(1), &outbox).expect("readable");
+    assert!(!subscriptions.must_record() && !subscriptions.needs_turn());
+    let kind = |(name, summary): (&str, &str)| stead_model::EventKind {
+        name: name.into(),
+        summary: summary.into(),
+        content_type: String::new(),
+        schema: None,
+    };
+    let events = [("placed", ""), ("ordered", "Alias of placed.")].map(kind).into();
+    let description = stead_model::Description { events, ..Default::default() };
+    let names = EventNames::new(&description, TypeVersion(2));
+    subscriptions.event_names.insert("order".parse().expect("a type"), names);
+    subscriptions.read(&store, LogIndex(1), &outbox).expect("readable");
+    assert_eq!(recorded(&mut subscriptions), [(position(1), vec!["order/1".to_owned()])]);
 }
 
 #[test]

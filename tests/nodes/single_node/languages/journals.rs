@@ -1,6 +1,7 @@
 //! The component of each language continues the journals and snapshots of all others.
 
 use serde_json::{Value, json};
+use stead_model::{EventNames, TypeVersion};
 use stead_tests::{cli, node::Node};
 
 use super::projects::{LANGUAGES, component, is_included};
@@ -64,6 +65,12 @@ async fn check(scenario: Scenario) -> String {
     let (mut node, mut log) = (fixture.start(&[FEW_PARTITIONS]).await, String::new());
     for first in &languages {
         deploy(&node, name, first).await;
+        if name == "probe" {
+            let deployed = node.admin_get_json("/types/probe").await;
+            let description = serde_json::from_value(deployed["description"].clone());
+            let names = EventNames::new(&description.expect("a description"), TypeVersion(1));
+            assert_eq!(names.others("added").collect::<Vec<_>>(), ["increased"], "{first}");
+        }
         for second in &languages {
             let [plain, with_snapshot] =
                 ["events", "snapshot"].map(|kind| format!("{name}/{first}-{second}-{kind}"));

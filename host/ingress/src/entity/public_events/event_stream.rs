@@ -9,16 +9,18 @@ use std::{
 };
 
 use http::StatusCode;
-use stead_api::{FeedPage, Service};
-use stead_model::{EntityType, FeedPosition, PartitionId};
+use stead_api::{CallError, FeedPage, Service};
+use stead_model::{EntityType, EventNames, FeedPosition, PartitionId};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::recent_events::{EncodedEvent, RETRY_DELAY, RecentEvents, query};
-use crate::{problem::Problem, server_sent_events::ServerSentEvent};
+use crate::{problem::Problem, server_sent_events::ServerSentEvent, service_errors};
 
 /// How long the read of one partition may delay the others.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a stream looks whether the node has loaded the version that recorded an event: for 30 seconds.
+const VERSION_CHECKS_MAX: usize = 150;
 
 /// Where a client continues in each partition.
 pub type Positions = BTreeMap<PartitionId, FeedPosition>;
@@ -84,11 +86,32 @@ impl EventStream {
                 self.sent.insert(cursor.partition, cursor.position.to_string());
             }
             self.read_or_wait().await?;
+            let all_names = self.wait_for_event_names().await?;
             // Another version of the type may have other public events.
             let names = public_events(&*self.service, &self.entity_type);
             let names = names.ok_or_else(|| no_public_events(self.entity_type.as_str()))?;
-            self.page.retain(|event| names.contains(&*event.name));
+            self.page.retain_mut(|event| {
+                let stored = Arc::clone(&event.name);
+                let public = all_names.resolve(&stored, |name| names.contains(name));
+                if let Some(alias) = public.filter(|public| *public != &*stored) {
+                    event.rename(&self.entity_type, alias);
+                }
+                public.is_some()
+            });
         }
+    }
+
+    /// Waits until this node knows the names of the events in the page. An unknown name may be a new name of a public event.
+    async fn wait_for_event_names(&self) -> Result<Arc<EventNames>, Problem> {
+        for _ in 0..VERSION_CHECKS_MAX {
+            let names = self.service.event_names(&self.entity_type);
+            if self.page.iter().all(|event| names.knows(&event.name, event.version)) {
+                return Ok(names);
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        let reason = format!("this node has not loaded the newest version of {}", self.entity_type);
+        Err(service_errors::call_problem(CallError::unavailable(reason), &[]))
     }
 
     /// Reads a page of the next partition that has one. If none has, waits for a change.

@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use futures::future::join_all;
 use stead_api::{FeedEvent, FeedQuery, Service};
-use stead_model::{EntityType, Event, FeedPosition, PartitionId, RecordedEvent};
+use stead_model::{EntityType, Event, FeedPosition, PartitionId, RecordedEvent, TypeVersion};
 use tokio::{sync::watch, time::sleep};
 
 /// The most events that are read at once, and about the most bytes.
@@ -49,6 +49,7 @@ pub struct EventBuffer {
 pub struct EncodedEvent {
     pub position: FeedPosition,
     pub name: Arc<str>,
+    pub version: TypeVersion,
     pub cloud_event: Bytes,
 }
 
@@ -177,9 +178,20 @@ impl EventBuffer {
     }
 }
 
+impl EncodedEvent {
+    /// Gives the CloudEvent the type of another name of the event.
+    pub fn rename(&mut self, entity_type: &EntityType, name: &str) {
+        // The members before `type` can't contain quotes.
+        let [old, new] =
+            [&*self.name, name].map(|name| format!(r#""type":"{entity_type}.{name}""#));
+        self.cloud_event =
+            String::from_utf8_lossy(&self.cloud_event).replacen(&old, &new, 1).into();
+    }
+}
+
 impl From<FeedEvent> for EncodedEvent {
     fn from(FeedEvent { position, address, event }: FeedEvent) -> Self {
-        let name = event.name.as_str().into();
+        let (name, version) = (event.name.as_str().into(), event.version);
         let recorded = RecordedEvent {
             from: address,
             sequence: event.sequence,
@@ -187,7 +199,7 @@ impl From<FeedEvent> for EncodedEvent {
             event: Event { name: event.name, body: event.body },
         };
         let json: Box<str> = recorded.to_cloud_event().into();
-        Self { position, name, cloud_event: String::from(json).into() }
+        Self { position, name, version, cloud_event: String::from(json).into() }
     }
 }
 
@@ -202,6 +214,7 @@ mod tests {
         let event = |number| EncodedEvent {
             position: position(number),
             name: "a".into(),
+            version: TypeVersion(1),
             cloud_event: cloud_event.clone(),
         };
         let mut buffer = EventBuffer::default();

@@ -101,6 +101,7 @@ pub fn deployment(version: u32, code: Code, manifest: &str) -> Deployment<Code> 
     Deployment {
         entity_type: manifest.entity_type.clone(),
         version: TypeVersion(version),
+        newest_version: TypeVersion(version),
         component: code,
         description: Arc::new(description),
         manifest: Arc::new(manifest),

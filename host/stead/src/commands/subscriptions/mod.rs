@@ -105,7 +105,8 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         SubscriptionCommand::Skip { target, to } => {
             change(&session, &target.id, ("skip", "skipped"), *to).await?;
             let statuses = list::statuses_of(&session, &target.id).await.unwrap_or_default();
-            let left: u64 = statuses.iter().map(|status| status.unaccepted + status.parked).sum();
+            let left: u64 =
+                statuses.iter().map(|report| report.status.unaccepted + report.status.parked).sum();
             if left > 0 {
                 session
                     .screen
