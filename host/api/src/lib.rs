@@ -16,6 +16,7 @@ mod history;
 mod status;
 mod subscription_problems;
 mod traces;
+mod view_number;
 mod views;
 
 use std::{
@@ -54,7 +55,10 @@ pub use subscription_problems::{
     ProblemCount, ProblemsBySubscription, SubscriptionProblems, SubscriptionReport,
 };
 pub use traces::{Cause, PendingRequest, SenderKind, TracedCommand};
-pub use views::{LiveQuery, LiveRows, ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus};
+pub use view_number::{exact_real, whole_number};
+pub use views::{
+    LiveQuery, LiveRows, SourceField, ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus,
+};
 
 /// A node, alone or in a cluster, as its callers see it.
 ///
@@ -258,6 +262,12 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the status of the views on this node, by name.
     fn views(&self) -> Vec<ViewStatus> {
         Vec::new()
+    }
+
+    /// Returns how many entities this node's copy of a view ignores.
+    fn ignored_entities(&self, name: &ViewName) -> u64 {
+        let _ = name;
+        0
     }
 
     /// Returns the types whose events a view has, or will have in its next version.

@@ -22,12 +22,32 @@ pub struct ViewStatus {
     /// The events that the newest version applies, each as `TYPE/EVENT`.
     #[serde(default)]
     pub source_events: Vec<String>,
+    /// The fields that the newest version reads.
+    #[serde(default)]
+    pub source_fields: Vec<SourceField>,
+    /// Whether the newest version also applies the events that are stored under other names of its events.
+    #[serde(default)]
+    pub follows_aliases: bool,
+    /// What the newest version does otherwise than its author probably expects.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     /// How many events the copy has applied.
     pub events: u64,
     /// How many entities the view ignores, because one of their events could not be applied.
     pub failed_entities: u64,
     /// An event that could not be applied, or why the copy makes no progress.
     pub problem: Option<String>,
+}
+
+/// A field that a statement of a view reads.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceField {
+    /// The events for which the statement runs, each as `TYPE/EVENT`.
+    pub events: Vec<String>,
+    /// The field's name, or a path such as `address.city`.
+    pub path: String,
+    /// The line on which the statement begins.
+    pub line: u64,
 }
 
 /// Whether a copy of a view can be queried.

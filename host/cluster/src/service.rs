@@ -18,11 +18,12 @@ use stead_api::{
     VersionInfo, ViewError, ViewQuery, ViewStatus,
 };
 use stead_model::{
-    Address, Command, ComponentHash, EffectId, EntityId, EntityType, EventNames, Manifest, NodeId,
-    Query, RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TraceId, TypeVersion,
-    ViewName,
+    Address, Command, ComponentHash, EffectId, EntityId, EntityType, EventNames, FormatLevel,
+    Manifest, NodeId, Query, RequestId, SequenceNumber, SubscriptionChange, SubscriptionId,
+    TraceId, TypeVersion, ViewName,
 };
 use stead_node::{TypeChange, run_blocking};
+use stead_views::ViewRules;
 
 use crate::{
     backup,
@@ -304,6 +305,11 @@ impl Service for Cluster {
         sql: String,
     ) -> BoxFuture<'_, Result<SequenceNumber, ViewError>> {
         Box::pin(async move {
+            let rules = match self.0.core.level.reaches(FormatLevel::READERS).await {
+                true => ViewRules::Second,
+                false => ViewRules::First,
+            };
+            let sql = rules.mark(&sql)?;
             self.0.views.check(sql.clone()).await?;
             let change = ViewChange::Deploy { name, sql: sql.into() };
             let version = self.0.core.change_view(change).await?;
@@ -319,6 +325,10 @@ impl Service for Cluster {
 
     fn views(&self) -> Vec<ViewStatus> {
         self.0.views.status()
+    }
+
+    fn ignored_entities(&self, name: &ViewName) -> u64 {
+        self.0.views.ignored_entities(name)
     }
 
     fn view_sources(&self, name: &ViewName) -> Result<Vec<EntityType>, ViewError> {

@@ -1,10 +1,10 @@
 //! Provides the views of a node with the feeds of all partitions.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use stead_api::{CallError, FeedPage, FeedQuery};
-use stead_model::{Address, PartitionCount, PartitionId};
+use stead_model::{Address, EntityType, EventNames, PartitionCount, PartitionId};
 use stead_views::FeedSource;
 
 use crate::cluster::Inner;
@@ -22,6 +22,12 @@ impl FeedSource for ViewFeeds {
 
     fn partition_of(&self, entity: &Address) -> PartitionId {
         self.count.partition_of(entity)
+    }
+
+    fn event_names(&self, entity_type: &EntityType) -> Arc<EventNames> {
+        let names =
+            self.node.upgrade().map(|node| node.node.deployments().event_names(entity_type));
+        names.unwrap_or_default()
     }
 
     fn feed(&self, query: FeedQuery) -> BoxFuture<'_, Result<Option<FeedPage>, CallError>> {

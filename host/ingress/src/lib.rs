@@ -30,6 +30,7 @@ mod request_body;
 mod server;
 mod server_sent_events;
 mod service_errors;
+mod view_response;
 
 pub use admin::serve_admin;
 pub use entity::{RouteError, check_routes, serve_ingress};

@@ -72,6 +72,11 @@ pub fn restrict(database: &mut Connection, access: Access) -> rusqlite::Result<(
     }))
 }
 
+/// Allows all statements again.
+pub fn lift(database: &mut Connection) -> rusqlite::Result<()> {
+    database.authorizer(None::<fn(AuthContext<'_>) -> Authorization>)
+}
+
 fn is_allowed(access: Access, action: &AuthAction<'_>) -> bool {
     match action {
         AuthAction::Select | AuthAction::Recursive | AuthAction::Read { .. } => true,

@@ -11,14 +11,16 @@ use std::{
 };
 
 use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior, ffi, params};
-use serde_json::Value;
 use stead_api::{FeedEvent, FeedPage};
-use stead_model::{EntityType, FeedPosition, PartitionId};
+use stead_model::{EntityType, EventNames, FeedPosition, PartitionId, TypeVersion};
 
 use crate::{
     PlantedBug, authorizer,
     definition::{SCHEMA_TIMEOUT, SqlStatement, ViewDefinition, parameter_names},
-    event_parameters::EventParameter,
+    event_data::EventData,
+    event_parameters::{AppliedEvent, EventParameter},
+    number_guard::NumberGuard,
+    rules::ViewRules,
     time_limit::TimeLimit,
 };
 
@@ -46,12 +48,19 @@ const SYSTEM_TABLES: &str = "
         (entity text primary key, sequence integer not null, event text not null, reason text not null);
 ";
 
+/// The names of the events of each type that a view reads.
+pub type NamesByType = HashMap<EntityType, Arc<EventNames>>;
+
 /// The database of a view, opened by its only writer.
 pub struct ViewDatabase {
     connection: Connection,
     wal_path: PathBuf,
     /// Whether the view may use the conflict resolution `fail`, which keeps the earlier changes of a failed statement.
     may_use_fail: bool,
+    rules: ViewRules,
+    has_key_actions: bool,
+    /// Installed for the first event with a long number.
+    number_guard: Option<NumberGuard>,
     handlers: HashMap<EntityType, HashMap<String, Vec<Handler>>>,
     positions: BTreeMap<PartitionId, FeedPosition>,
     events: u64,
@@ -112,6 +121,9 @@ pub enum DatabaseError {
         "events of more than {FAILED_ENTITIES_MAX} entities could not be applied; one of them: {0}"
     )]
     TooManyFailures(String),
+    /// An event may have a new name of an event that the view reads. The same events can be applied later.
+    #[error("this node has not loaded version {1} of the type {0}")]
+    UnknownVersion(EntityType, TypeVersion),
     /// The copy is not needed any more.
     #[error("the view is being stopped")]
     Stopped,
@@ -134,6 +146,8 @@ enum Applied {
     Until(usize),
     /// The transaction was rolled back because of one event, and has to be repeated.
     RolledBack,
+    /// The transaction was rolled back, and has to be repeated with the [`NumberGuard`].
+    NeedsGuard,
 }
 
 fn storage_advice(error: &rusqlite::Error) -> &'static str {
@@ -185,6 +199,9 @@ impl ViewDatabase {
             }
             transaction.commit()?;
         }
+        if definition.has_key_actions {
+            connection.pragma_update(None, "foreign_keys", true)?;
+        }
         let handlers = handlers(&connection, definition)?;
         let read = connection.transaction()?;
         let sql = "select definition, events, revision from stead_view";
@@ -201,6 +218,9 @@ impl ViewDatabase {
             connection,
             wal_path: wal_path.into(),
             may_use_fail: text.to_ascii_lowercase().contains("fail"),
+            rules: definition.rules,
+            has_key_actions: definition.has_key_actions,
+            number_guard: None,
             handlers,
             positions,
             events: events.unsigned_abs(),
@@ -264,13 +284,17 @@ impl ViewDatabase {
         &mut self,
         pages: &[(PartitionId, FeedPage)],
         from: usize,
+        names: &NamesByType,
     ) -> Result<Option<usize>, DatabaseError> {
         self.limit_wal()?;
         loop {
-            match self.try_apply(pages, from)? {
+            match self.try_apply(pages, from, names)? {
                 Applied::All => return Ok(None),
                 Applied::Until(next) => return Ok(Some(next)),
                 Applied::RolledBack => {}
+                Applied::NeedsGuard => {
+                    self.number_guard = Some(NumberGuard::install(&mut self.connection)?);
+                }
             }
         }
     }
@@ -288,6 +312,7 @@ impl ViewDatabase {
         &mut self,
         pages: &[(PartitionId, FeedPage)],
         from: usize,
+        names: &NamesByType,
     ) -> Result<Applied, DatabaseError> {
         let begin = Instant::now();
         let behavior = TransactionBehavior::Immediate;
@@ -304,6 +329,10 @@ impl ViewDatabase {
             pause_between_transactions(&self.is_stopped)?;
             transaction = self.connection.transaction_with_behavior(behavior)?;
         }
+        if self.has_key_actions {
+            // SQLite carries out the actions, and only counts the violations.
+            transaction.pragma_update(None, "defer_foreign_keys", true)?;
+        }
         let (mut applied, mut events) = (Applied::All, self.events);
         let mut positions = BTreeMap::new();
         let all = pages
@@ -318,8 +347,11 @@ impl ViewDatabase {
                 break;
             }
             positions.insert(partition, event.position);
-            let handlers = self.handlers.get(&event.address.entity_type);
-            let Some(handlers) = handlers.and_then(|events| events.get(&event.event.name)) else {
+            let Some(of_type) = self.handlers.get(&event.address.entity_type) else { continue };
+            let names =
+                names.get(&event.address.entity_type).filter(|_| self.rules == ViewRules::Second);
+            let Some((name, handlers)) = find_handlers(of_type, event, names.map(Arc::as_ref))?
+            else {
                 continue;
             };
             let sequence = event.event.sequence.get();
@@ -329,9 +361,18 @@ impl ViewDatabase {
                     continue;
                 }
             }
+            let data = EventData::parse(&event.event.body, self.rules);
+            let input = AppliedEvent { stored: event, name, data };
+            let numbers = input.data.numbers_at_risk();
+            let guard = match (numbers, &self.number_guard) {
+                ([], _) => None,
+                (_, Some(guard)) => Some(guard),
+                (_, None) => return Ok(Applied::NeedsGuard),
+            };
             // Otherwise SQLite itself undoes a single statement that fails.
-            let needs_savepoint = handlers.len() > 1 || self.may_use_fail;
-            let run = || apply_event(&transaction, handlers, event, needs_savepoint);
+            let needs_savepoint = handlers.len() > 1 || self.may_use_fail || guard.is_some();
+            let apply = || apply_event(&transaction, handlers, &input, needs_savepoint);
+            let run = || guard.map_or_else(apply, |guard| guard.run(numbers, apply));
             let reason = match self.time_limit.run(EVENT_TIMEOUT, run) {
                 Ok(()) => {
                     events += 1;
@@ -371,6 +412,10 @@ impl ViewDatabase {
                 return Ok(Applied::RolledBack);
             }
         }
+        if self.has_key_actions {
+            // This resets the count of violations, so that the commit succeeds.
+            transaction.pragma_update(None, "defer_foreign_keys", false)?;
+        }
         if matches!(applied, Applied::All) {
             positions.extend(last_positions(pages));
         }
@@ -395,17 +440,31 @@ impl ViewDatabase {
     }
 }
 
+/// The statements for an event, with the name in their header. Without `names`, only the stored name counts.
+fn find_handlers<'a>(
+    handlers: &'a HashMap<String, Vec<Handler>>,
+    FeedEvent { address, event, .. }: &FeedEvent,
+    names: Option<&EventNames>,
+) -> Result<Option<(&'a str, &'a [Handler])>, DatabaseError> {
+    let find = |name: &str| handlers.get_key_value(name).map(|(name, found)| (&**name, &**found));
+    match (find(&event.name), names) {
+        (None, Some(names)) if !names.knows(&event.name, event.version) => {
+            Err(DatabaseError::UnknownVersion(address.entity_type.clone(), event.version))
+        }
+        (None, Some(names)) => Ok(names.others(&event.name).find_map(find)),
+        (found, _) => Ok(found),
+    }
+}
+
 /// Runs all statements for an event, or none.
 fn apply_event(
     transaction: &Transaction<'_>,
     handlers: &[Handler],
-    event: &FeedEvent,
+    event: &AppliedEvent<'_>,
     needs_savepoint: bool,
 ) -> Result<(), EventError> {
-    let data: Option<Value> = serde_json::from_slice(&event.event.body).ok();
-    let execute_all = || {
-        handlers.iter().try_for_each(|handler| execute(transaction, handler, event, data.as_ref()))
-    };
+    let execute_all =
+        || handlers.iter().try_for_each(|handler| execute(transaction, handler, event));
     if !needs_savepoint {
         return execute_all();
     }
@@ -429,15 +488,14 @@ fn run(transaction: &Transaction<'_>, sql: &str) -> Result<(), EventError> {
 fn execute(
     transaction: &Transaction<'_>,
     handler: &Handler,
-    event: &FeedEvent,
-    data: Option<&Value>,
+    event: &AppliedEvent<'_>,
 ) -> Result<(), EventError> {
     let mut statement = transaction.prepare_cached(&handler.sql)?;
-    if data.is_none() && handler.parameters.iter().any(EventParameter::is_field) {
+    if !event.data.is_json() && handler.parameters.iter().any(EventParameter::is_field) {
         return Err(EventError::Failed("the event's data is not JSON".into()));
     }
     for (index, parameter) in handler.parameters.iter().enumerate() {
-        parameter.bind(&mut statement, index + 1, event, data)?;
+        parameter.bind(&mut statement, index + 1, event)?;
     }
     statement.raw_execute()?;
     Ok(())

@@ -17,13 +17,17 @@ use std::{
 };
 
 use rusqlite::{Connection, ErrorCode, Statement};
-use stead_api::{ViewError, ViewParameter};
+use stead_api::{SourceField, ViewError, ViewParameter, exact_real, whole_number};
 use stead_model::EntityType;
 
 use crate::{
     authorizer::{self, Access},
-    event_parameters::EventParameter,
-    sql_text::{self, Part},
+    declarations,
+    event_parameters::{EventParameter, data_paths},
+    headers::{self, CommentKind, Header, Keyword},
+    refusals,
+    rules::ViewRules,
+    sql_text::{self, Comment, Part},
     statement_size,
     time_limit::TimeLimit,
 };
@@ -36,6 +40,13 @@ pub const SCHEMA_TIMEOUT: Duration = Duration::from_secs(5);
 const EMPTY_PAGES_MAX: i64 = 10_000;
 /// The tables in which a copy stores its own state begin with this prefix.
 pub const SYSTEM_PREFIX: &str = "stead_";
+/// The most warnings that a view shows.
+const WARNINGS_MAX: usize = 20;
+/// The most pairs of a field and an event that are checked against the schemas.
+const FIELD_USES_MAX: usize = 10_000;
+/// The warning for all views with the first rules.
+const FIRST_RULES_WARNING: &str = "the view was deployed below format level 4: it rounds long numbers, fails at events \
+    without data, and ignores the aliases of events. Once all nodes are upgraded, change a comment and deploy it again";
 
 /// A view, parsed and checked.
 #[derive(Debug, Default)]
@@ -46,6 +57,16 @@ pub struct ViewDefinition {
     pub handlers: HashMap<EntityType, HashMap<String, Vec<SqlStatement>>>,
     /// The queries, by name.
     pub queries: BTreeMap<String, NamedQuery>,
+    /// The rules by which events are applied.
+    pub rules: ViewRules,
+    /// Whether foreign keys have actions, such as `on delete cascade`, and SQLite carries them out.
+    pub has_key_actions: bool,
+    /// The fields that the statements for events read.
+    pub source_fields: Vec<SourceField>,
+    /// Each statement for events once, with its events as `TYPE/EVENT`.
+    event_statements: Vec<(Vec<String>, SqlStatement)>,
+    /// The warnings, each with its line.
+    warnings: BTreeSet<(usize, String)>,
 }
 
 /// One statement of the file.
@@ -90,7 +111,7 @@ pub enum ParameterKind {
     Boolean,
 }
 
-/// Checks the content of a view's file.
+/// Checks a definition: the content of a view's file, [marked](ViewRules::mark) with its rules.
 ///
 /// # Errors
 /// [`ViewError::Definition`] or [`ViewError::FileTooLarge`].
@@ -99,35 +120,103 @@ pub fn check(sql: &str) -> Result<(), ViewError> {
 }
 
 impl ViewDefinition {
-    /// Parses the content of a view's file, and checks all statements.
+    /// Parses a definition, and checks all statements.
     ///
     /// # Errors
     /// As [`check`].
-    pub fn parse(text: &str) -> Result<Self, ViewError> {
+    pub fn parse(stored: &str) -> Result<Self, ViewError> {
+        let (rules, text) = ViewRules::split(stored);
         if text.len() > FILE_BYTES_MAX {
             let size = text.len();
             return Err(ViewError::FileTooLarge(format!(
                 "the file has {size} bytes; the maximum is {FILE_BYTES_MAX}"
             )));
         }
-        let parts = sql_text::split(text, &["on", "query"])
-            .map_err(|(line, reason)| definition_error(line, reason))?;
-        let mut definition = Self::default();
+        let parts =
+            sql_text::split(text).map_err(|(line, reason)| definition_error(line, reason))?;
+        // A misplaced header may be a remark, in a file that is valid without it. This choice doesn't depend on SQLite,
+        // so all nodes make the same.
+        let with_misplaced = match rules {
+            ViewRules::First => None,
+            ViewRules::Second => Self::read(&parts, rules, true).ok().filter(Self::is_plausible),
+        };
+        let mut definition = with_misplaced.map_or_else(|| Self::read(&parts, rules, false), Ok)?;
+        definition.check_statements()?;
+        Ok(definition)
+    }
+
+    /// What the view does otherwise than its author probably expects.
+    pub fn warnings(&self) -> Vec<String> {
+        let warnings = self.warnings.iter().take(WARNINGS_MAX);
+        let warnings = warnings.map(|(line, warning)| format!("line {line}: {warning}"));
+        warnings
+            .chain((self.rules == ViewRules::First).then(|| FIRST_RULES_WARNING.into()))
+            .collect()
+    }
+
+    /// Divides a file into its sections. `takes_misplaced` is whether misplaced headers begin sections, too.
+    fn read(
+        parts: &[Part<'_>],
+        rules: ViewRules,
+        takes_misplaced: bool,
+    ) -> Result<Self, ViewError> {
+        let mut definition = Self { rules, ..Self::default() };
         let mut section = Section::Schema;
         for part in parts {
             match part {
-                Part::Header { keyword, content, line } => {
-                    section.finish()?;
-                    section = Section::begin(keyword, content, line)?;
+                Part::Comment(comment) => {
+                    if let Some(header) = definition.header(comment, takes_misplaced)? {
+                        section.finish()?;
+                        section = Section::begin(header, comment.line, rules)?;
+                    }
                 }
-                Part::Statement { sql, line } => {
+                &Part::Statement { sql, line } => {
                     definition.add(&mut section, SqlStatement { sql: sql.into(), line })?;
                 }
             }
         }
         section.finish()?;
-        definition.check_statements()?;
         Ok(definition)
+    }
+
+    /// The header that a comment is. Warns of comments that resemble one.
+    fn header<'a>(
+        &mut self,
+        comment: &Comment<'a>,
+        takes_misplaced: bool,
+    ) -> Result<Option<Header<'a>>, ViewError> {
+        let mut warn = |what: &str| {
+            let advice = "write `-- on: TYPE/EVENT` or `-- query: NAME` on a line of its own, before the statements";
+            self.warnings.insert((comment.line, format!("this comment {what}; {advice}")));
+        };
+        match (headers::classify(comment, self.rules), comment.within) {
+            (CommentKind::Header(_), Some(line)) => Err(definition_error(
+                line,
+                "the statement has no semicolon before the next section",
+            )),
+            (CommentKind::Header(header), None) => Ok(Some(header)),
+            (CommentKind::Misplaced(header), None) if takes_misplaced => {
+                if !comment.is_own_line {
+                    warn("is read as the header of the statements that follow it");
+                }
+                Ok(Some(header))
+            }
+            (CommentKind::Misplaced(_) | CommentKind::Doubtful, _) => {
+                warn("looks like a header, but begins no section");
+                Ok(None)
+            }
+            (CommentKind::Malformed(reason), _) => Err(definition_error(comment.line, reason)),
+            (CommentKind::Prose, _) => Ok(None),
+        }
+    }
+
+    /// Whether each statement begins as its section requires.
+    fn is_plausible(&self) -> bool {
+        self.event_statements.iter().all(|(_, statement)| statement.changes_rows())
+            && self
+                .queries
+                .values()
+                .all(|query| query.statement.begins_with(&["select", "values", "with"]))
     }
 
     fn add(&mut self, section: &mut Section, statement: SqlStatement) -> Result<(), ViewError> {
@@ -135,6 +224,9 @@ impl ViewDefinition {
             Section::Schema => self.schema.push(statement),
             Section::Handler { events, is_empty, .. } => {
                 *is_empty = false;
+                let names =
+                    events.iter().map(|(entity_type, event)| format!("{entity_type}/{event}"));
+                self.event_statements.push((names.collect(), statement.clone()));
                 for (entity_type, event) in events {
                     let handlers = self.handlers.entry(entity_type.clone()).or_default();
                     handlers.entry(event.clone()).or_default().push(statement.clone());
@@ -158,7 +250,7 @@ impl ViewDefinition {
     }
 
     /// Prepares each statement in an empty database, with the rights that it will have.
-    fn check_statements(&self) -> Result<(), ViewError> {
+    fn check_statements(&mut self) -> Result<(), ViewError> {
         if self.handlers.is_empty() {
             let reason =
                 "the view reads no events: add a section that begins with `-- on: TYPE/EVENT`";
@@ -171,14 +263,23 @@ impl ViewDefinition {
         let time_limit =
             TimeLimit::install(&mut database, Default::default()).map_err(storage_error)?;
         authorizer::restrict(&mut database, Access::Schema).map_err(storage_error)?;
+        // The line of each statement, by the last row of `sqlite_schema` before it.
+        let mut lines = BTreeMap::new();
         for statement in &self.schema {
-            if prepare_write(&database, statement)?.parameter_count() > 0 {
+            let prepared = prepare_write(&database, statement, Access::Schema)?;
+            if prepared.column_count() > 0 && prepared.readonly() {
+                let warning = "this statement has no effect; a query follows `-- query: NAME`";
+                self.warnings.insert((statement.line, warning.into()));
+            }
+            if prepared.parameter_count() > 0 {
                 let reason = "only statements after `-- on: TYPE/EVENT` have parameters";
                 return Err(definition_error(statement.line, reason));
             }
+            drop(prepared);
             let last_row = last_schema_row(&database).map_err(storage_error)?;
+            lines.insert(last_row, statement.line);
             let created = time_limit.run(SCHEMA_TIMEOUT, || database.execute_batch(&statement.sql));
-            created.map_err(|error| statement.error(&error))?;
+            created.map_err(|error| statement.error(&error, Access::Schema))?;
             if has_index_without_content(&database, last_row).map_err(storage_error)? {
                 let reason =
                     "a full-text index has to store its own text: remove the option `content`";
@@ -186,41 +287,104 @@ impl ViewDefinition {
             }
         }
         authorizer::restrict(&mut database, Access::Handler).map_err(storage_error)?;
-        let handlers = self.handlers.values().flat_map(HashMap::values).flatten();
-        for statement in handlers {
-            let prepared = prepare_write(&database, statement)?;
+        let mut field_uses = 0;
+        for (events, statement) in &self.event_statements {
+            let prepared = prepare_write(&database, statement, Access::Handler)?;
             if prepared.column_count() > 0 || prepared.readonly() || !statement.changes_rows() {
                 let reason =
                     "a statement for events has to insert, update or delete, without `returning`";
                 return Err(definition_error(statement.line, reason));
             }
+            let mut paths: BTreeSet<String> = data_paths(&statement.sql).map(Into::into).collect();
             for name in parameter_names(&prepared) {
-                EventParameter::parse(&name)
+                let parameter = EventParameter::parse(&name)
                     .map_err(|reason| definition_error(statement.line, reason))?;
+                if let EventParameter::Field(name) = parameter {
+                    paths.insert(name);
+                }
+            }
+            let line = statement.line as u64;
+            let fields =
+                paths.into_iter().map(|path| SourceField { events: events.clone(), path, line });
+            let count_max = (FIELD_USES_MAX - field_uses) / events.len().max(1);
+            for field in fields.take(count_max) {
+                field_uses += field.events.len();
+                self.source_fields.push(field);
             }
         }
         authorizer::restrict(&mut database, Access::Query).map_err(storage_error)?;
         for query in self.queries.values() {
-            query.check(&prepare(&database, &query.statement)?)?;
+            query.check(&prepare(&database, &query.statement, Access::Query)?)?;
         }
+        authorizer::lift(&mut database).map_err(storage_error)?;
+        self.check_declarations(&database, &lines).map_err(storage_error)
+    }
+
+    /// Warns of what SQLite takes otherwise than an SQL user expects. `lines` has the line of each statement that
+    /// creates tables, by the last row of `sqlite_schema` before it.
+    fn check_declarations(
+        &mut self,
+        database: &Connection,
+        lines: &BTreeMap<i64, usize>,
+    ) -> rusqlite::Result<()> {
+        let line_of = |row: i64| lines.range(..row).next_back().map_or(1, |(_, line)| *line);
+        let for_events = || self.event_statements.iter().map(|(_, statement)| statement);
+        let mut warnings = Vec::new();
+        for statement in self.schema.iter().chain(for_events()) {
+            warnings.push((statement.line, declarations::volatile_value(statement)));
+        }
+        for statement in for_events().chain(self.queries.values().map(|query| &query.statement)) {
+            warnings.push((statement.line, declarations::quoted_name(database, statement)?));
+        }
+        for column in declarations::columns(database)? {
+            warnings.push((line_of(column.schema_row), column.warning()));
+        }
+        let keys = declarations::foreign_keys(database)?;
+        self.has_key_actions = self.rules == ViewRules::Second
+            && keys.iter().any(|keys| keys.has_action)
+            && self.compiles_with_key_actions(database)?;
+        for keys in keys {
+            warnings.push((line_of(keys.schema_row), Some(keys.warning(self.has_key_actions))));
+        }
+        self.warnings.extend(warnings.into_iter().filter_map(|(line, found)| Some((line, found?))));
         Ok(())
+    }
+
+    /// The actions need a unique parent key, and count towards the size of a statement.
+    fn compiles_with_key_actions(&self, database: &Connection) -> rusqlite::Result<bool> {
+        database.pragma_update(None, "foreign_keys", true)?;
+        let compiled =
+            self.event_statements.iter().try_for_each(|(_, SqlStatement { sql, .. })| {
+                statement_size::check(database, &database.prepare(sql)?, sql)
+            });
+        match compiled {
+            // Other nodes may have the memory.
+            Err(error) if error.sqlite_error_code() == Some(ErrorCode::OutOfMemory) => Err(error),
+            compiled => Ok(compiled.is_ok()),
+        }
     }
 }
 
 impl SqlStatement {
     /// Whether the statement begins as one that changes rows. Others can't run in a transaction.
     fn changes_rows(&self) -> bool {
-        let word: String = self.sql.chars().take_while(char::is_ascii_alphabetic).collect();
-        let known = ["insert", "replace", "update", "delete", "with"];
-        known.contains(&word.to_ascii_lowercase().as_str())
+        self.begins_with(&["insert", "replace", "update", "delete", "with"])
     }
 
-    fn error(&self, error: &rusqlite::Error) -> ViewError {
+    fn begins_with(&self, words: &[&str]) -> bool {
+        let word: String = self.sql.chars().take_while(char::is_ascii_alphabetic).collect();
+        words.contains(&word.to_ascii_lowercase().as_str())
+    }
+
+    fn error(&self, error: &rusqlite::Error, access: Access) -> ViewError {
         match error.sqlite_error_code() {
             Some(ErrorCode::OutOfMemory) => definition_error(
                 self.line,
                 "the statement needs too much memory; simplify it, or see memory.views-max",
             ),
+            Some(ErrorCode::AuthorizationForStatementDenied) => {
+                definition_error(self.line, refusals::explain(&self.sql, access))
+            }
             _ => definition_error(self.line, error.to_string()),
         }
     }
@@ -264,16 +428,16 @@ enum Section {
 }
 
 impl Section {
-    fn begin(keyword: &str, content: &str, line: usize) -> Result<Self, ViewError> {
-        let section = match keyword {
-            "on" => {
-                parse_events(content).map(|events| Self::Handler { events, is_empty: true, line })
-            }
-            _ => parse_query(content).map(|(name, parameters)| Self::Query {
-                name,
-                parameters: Some(parameters),
-                line,
+    fn begin(header: Header<'_>, line: usize, rules: ViewRules) -> Result<Self, ViewError> {
+        let section = match header.keyword {
+            Keyword::On => parse_events(header.content).map(|mut events| {
+                // An event that is listed twice still happens once.
+                let mut listed = BTreeSet::new();
+                events.retain(|event| listed.insert(event.clone()) || rules == ViewRules::First);
+                Self::Handler { events, is_empty: true, line }
             }),
+            Keyword::Query => parse_query(header.content, rules)
+                .map(|(name, parameters)| Self::Query { name, parameters: Some(parameters), line }),
         };
         section.map_err(|reason| definition_error(line, reason))
     }
@@ -304,7 +468,7 @@ fn parse_events(content: &str) -> Result<Vec<(EntityType, String)>, String> {
 }
 
 /// Parses `NAME(PARAMETER TYPE = DEFAULT, …)`.
-fn parse_query(content: &str) -> Result<(String, Vec<QueryParameter>), String> {
+fn parse_query(content: &str, rules: ViewRules) -> Result<(String, Vec<QueryParameter>), String> {
     let usage = || format!("{content:?} is not a query: write NAME or NAME(PARAMETER TYPE, …)");
     let (name, list) = match content.split_once('(') {
         Some((name, list)) => (name, list.trim_end().strip_suffix(')').ok_or_else(usage)?),
@@ -320,12 +484,19 @@ fn parse_query(content: &str) -> Result<(String, Vec<QueryParameter>), String> {
     let list = list.trim();
     let parameters = match list {
         "" => Vec::new(),
-        list => list.split(',').map(parse_parameter).collect::<Result<_, _>>()?,
+        list => {
+            list.split(',').map(|text| parse_parameter(text, rules)).collect::<Result<_, _>>()?
+        }
     };
     Ok((name.into(), parameters))
 }
 
-fn parse_parameter(text: &str) -> Result<QueryParameter, String> {
+fn parse_parameter(text: &str, rules: ViewRules) -> Result<QueryParameter, String> {
+    // The words of SQL have no case.
+    let fold = |word: &str| match rules {
+        ViewRules::First => word.to_owned(),
+        ViewRules::Second => word.to_ascii_lowercase(),
+    };
     let (declaration, default) = match text.split_once('=') {
         Some((declaration, default)) => (declaration, Some(default.trim())),
         None => (text, None),
@@ -334,7 +505,7 @@ fn parse_parameter(text: &str) -> Result<QueryParameter, String> {
     let (Some(name), Some(kind), None) = (words.next(), words.next(), words.next()) else {
         return Err(format!("{text:?} is not a parameter: write NAME TYPE, as in `sku text`"));
     };
-    let kind = match kind {
+    let kind = match fold(kind).as_str() {
         "text" => ParameterKind::Text,
         "integer" => ParameterKind::Integer,
         "real" => ParameterKind::Real,
@@ -346,11 +517,25 @@ fn parse_parameter(text: &str) -> Result<QueryParameter, String> {
         }
     };
     let default = default.map(|default| match default {
-        "null" => Ok(ViewParameter::Null),
+        default if fold(default) == "null" => Ok(ViewParameter::Null),
         default if default.starts_with(['\'', '"']) => {
             Err(format!("{name}: write the default without quotes"))
         }
-        default => kind.parse(default).map_err(|error| format!("{name}: {error}")),
+        default => {
+            let parsed = match (kind, rules) {
+                (ParameterKind::Text, _) => kind.parse(default),
+                // Stored definitions may have defaults that arguments can't have, such as `nan`.
+                (ParameterKind::Real, _) => {
+                    default.parse().map(ViewParameter::Real).or_else(|_| kind.parse(default))
+                }
+                // Nodes with only the first rules can't read `1e3`.
+                (ParameterKind::Integer, ViewRules::First) if default.parse::<i64>().is_err() => {
+                    Err(format!("{default:?} is not a whole number in digits"))
+                }
+                _ => kind.parse(&fold(default)),
+            };
+            parsed.map_err(|error| format!("{name}: {error}"))
+        }
     });
     Ok(QueryParameter { name: name.into(), kind, default: default.transpose()? })
 }
@@ -363,33 +548,51 @@ impl ParameterKind {
     pub fn parse(self, text: &str) -> Result<ViewParameter, String> {
         let parsed = match self {
             Self::Text => Some(ViewParameter::Text(text.into())),
-            Self::Integer => text.parse().ok().map(ViewParameter::Integer),
-            Self::Real => text.parse().ok().map(ViewParameter::Real),
+            Self::Integer => whole_number(text).map(ViewParameter::Integer),
+            Self::Real => parse_real(text),
             Self::Boolean => text.parse().ok().map(ViewParameter::Boolean),
         };
         parsed.ok_or_else(|| match self {
             Self::Boolean => format!("{text:?} is neither true nor false"),
-            Self::Text | Self::Integer => format!("{text:?} is not a whole number"),
-            Self::Real => format!("{text:?} is not a number"),
+            Self::Text | Self::Integer => {
+                format!("{text:?} is not a whole number of at most 64 bits")
+            }
+            Self::Real => format!("{text:?} is not a number, or can't keep its digits"),
         })
+    }
+}
+
+/// A fraction is approximate, as the type `real` declares. A whole number keeps its digits or is refused.
+fn parse_real(text: &str) -> Option<ViewParameter> {
+    if let Some(real) = exact_real(text) {
+        return Some(ViewParameter::Real(real));
+    }
+    let real: f64 = text.parse().ok()?;
+    let is_infinity = real.is_infinite() && !text.contains(|c: char| c.is_ascii_digit());
+    let is_fraction = real.is_finite() && real.fract() != 0.0;
+    match is_infinity || is_fraction {
+        true => Some(ViewParameter::Real(real)),
+        false => whole_number(text).map(ViewParameter::Integer),
     }
 }
 
 fn prepare<'a>(
     database: &'a Connection,
     statement: &SqlStatement,
+    access: Access,
 ) -> Result<Statement<'a>, ViewError> {
-    database.prepare(&statement.sql).map_err(|error| statement.error(&error))
+    database.prepare(&statement.sql).map_err(|error| statement.error(&error, access))
 }
 
 /// Prepares a statement that creates tables or changes rows. Unlike a query, it will run in the node's own process.
 fn prepare_write<'a>(
     database: &'a Connection,
     statement: &SqlStatement,
+    access: Access,
 ) -> Result<Statement<'a>, ViewError> {
-    let prepared = prepare(database, statement)?;
+    let prepared = prepare(database, statement, access)?;
     statement_size::check(database, &prepared, &statement.sql)
-        .map_err(|error| statement.error(&error))?;
+        .map_err(|error| statement.error(&error, access))?;
     Ok(prepared)
 }
 
@@ -448,9 +651,13 @@ mod tests {
     const TABLE: &str = "create table t (id text primary key, n integer);\n";
     const HANDLER: &str = "-- on: a/b\ninsert into t values (@id, :n);\n";
 
+    fn parse(text: &str) -> Result<ViewDefinition, ViewError> {
+        ViewDefinition::parse(&ViewRules::Second.mark(text)?)
+    }
+
     #[track_caller]
     fn check_error(text: &str, line: u64, expected: &str) {
-        match ViewDefinition::parse(text) {
+        match parse(text) {
             Err(ViewError::Definition { line: found, reason }) => {
                 assert!(reason.contains(expected), "{reason}");
                 assert_eq!(found, line, "{reason}");
@@ -575,13 +782,117 @@ mod tests {
         check_error(&query("q(a integer = x)", "select :a"), 4, "whole number");
         check_error(&query("q(a text = 'x')", "select :a"), 4, "without quotes");
         check_error(&format!("{TABLE}-- on a/b\n{HANDLER}"), 2, "colon");
-        check_error(&format!("{TABLE}-- On: a/b\n{HANDLER}"), 2, "colon");
+        check_error(&format!("{TABLE}-- On: a\n{HANDLER}"), 2, "TYPE/EVENT");
+        check_error(&format!("\n\nselect 1\n{HANDLER}"), 3, "no semicolon");
+        check_error(&ViewRules::Second.mark(TABLE).expect("a file"), 1, "chooses the rules");
         check_error("insert into sqlite_schema values (@id)", 1, "");
         check_error(&format!("{TABLE}insert into t values (@id, 1);\n{HANDLER}"), 2, "parameters");
         check_error(&query("Q", "select 1"), 4, "can't name");
         check_error(&query("q", "select 1; select 2"), 5, "more than one statement");
-        check_error(&query("q", "delete from t"), 5, "not authorized");
+        check_error(&query("q", "delete from t"), 5, "can only read");
         check_error(&query("q", "select a.id, b.id from t a, t b"), 5, "two columns");
+    }
+
+    #[test]
+    fn refusal_names_its_cause() {
+        for (sql, cause) in [
+            ("PRAGMA foreign_keys = on", "`pragma`"),
+            ("begin", "transactions"),
+            ("create trigger x after insert on t begin delete from t; end", "triggers"),
+            ("create temp table x (a)", "temporary"),
+            ("alter table t add column m", "alter or drop"),
+            ("create virtual table x using rtree(a, b, c)", "fts5"),
+            ("create table stead_x (a)", "`stead_`"),
+        ] {
+            check_error(&format!("{TABLE}{sql};\n{HANDLER}"), 2, cause);
+        }
+        check_error(&format!("{TABLE}{HANDLER}create index i on t (n);"), 4, "before the first");
+    }
+
+    /// `expected` has the number of statements for `a/b`, and a part of the only warning about a line.
+    #[track_caller]
+    fn check_reading(rules: ViewRules, text: &str, expected: (usize, &str)) {
+        let definition = ViewDefinition::parse(&rules.mark(text).expect("a file")).expect("valid");
+        let mut warnings = definition.warnings();
+        warnings.retain(|warning| warning != FIRST_RULES_WARNING);
+        assert_eq!(warnings.len(), usize::from(!expected.1.is_empty()), "{text}: {warnings:?}");
+        assert!(warnings.concat().contains(expected.1), "{text}: {warnings:?}");
+        assert_eq!(
+            definition.handlers[&"a".parse::<EntityType>().expect("a type")]["b"].len(),
+            expected.0,
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn misplaced_header_works_or_gets_a_warning() {
+        const IGNORED: &str = "line 4: this comment looks like a header";
+        for (rest, first, second) in [
+            ("/* on: a/c */\ndelete from t;", (2, IGNORED), (1, "")),
+            (
+                "delete from t; -- on: a/c\ndelete from t;",
+                (3, IGNORED),
+                (2, "is read as the header"),
+            ),
+            ("delete from t; -- on: a/b", (2, IGNORED), (2, IGNORED)),
+            ("delete from t /* on: a/c */;", (2, IGNORED), (2, IGNORED)),
+            ("/* query: slow */ delete from t;", (2, IGNORED), (2, IGNORED)),
+            ("-- on: a/b, a/b\ndelete from t;", (3, ""), (2, "")),
+        ] {
+            let text = format!("{TABLE}{HANDLER}{rest}");
+            check_reading(ViewRules::First, &text, first);
+            check_reading(ViewRules::Second, &text, second);
+        }
+    }
+
+    #[test]
+    fn declaration_with_another_meaning_gets_a_warning() {
+        for (sql, warning) in [
+            ("create table u (a string);", "line 2: SQLite has no type `string`, so u.a"),
+            ("create table u (a varchar(9), b decimal(9, 2), c datetime, d boolean, e);", ""),
+            ("create virtual table u using fts5(a);", ""),
+            (
+                "create table u (a default CURRENT_TIMESTAMP);",
+                "line 2: `current_timestamp` has another",
+            ),
+            ("create table u (a references t);", "line 2: the foreign keys of u aren't checked"),
+            (
+                "create table u (a references t (n) on delete cascade); \n-- on: a/c\ndelete from t;",
+                "no effect",
+            ),
+            ("select * from t;", "line 2: this statement has no effect"),
+            ("-- query: q\nselect \"nn\" from t;", "line 3: a name in double quotes"),
+            ("-- query: q\nselect \"n\", date('now') from t;", ""),
+        ] {
+            check_reading(ViewRules::Second, &format!("{TABLE}{sql}\n{HANDLER}"), (1, warning));
+        }
+    }
+
+    #[test]
+    fn words_in_a_header_may_be_capitals() {
+        let query = "-- QUERY: q(a TEXT = NULL, b Boolean = TRUE, c text = Ann)\nselect :a, :b, :c";
+        let definition = parse(&format!("{TABLE}{HANDLER}{query}")).expect("valid");
+        let defaults = definition.queries["q"].parameters.iter().map(|one| one.default.clone());
+        let expected =
+            [ViewParameter::Null, ViewParameter::Boolean(true), ViewParameter::Text("Ann".into())];
+        assert_eq!(defaults.collect::<Vec<_>>(), expected.map(Some));
+    }
+
+    #[test]
+    fn argument_keeps_its_digits_or_is_refused() {
+        use ParameterKind::{Integer, Real};
+        for (kind, text, expected) in [
+            (Integer, "1e3", Some(ViewParameter::Integer(1_000))),
+            (Integer, "18446744073709551615", None),
+            (Real, "2", Some(ViewParameter::Real(2.0))),
+            (Real, "0.50000000000000000001", Some(ViewParameter::Real(0.5))),
+            (Real, "9007199254740993", Some(ViewParameter::Integer(9_007_199_254_740_993))),
+            (Real, "18446744073709551615", None),
+            (Real, "1e999", None),
+            (Real, "NaN", None),
+        ] {
+            assert_eq!(kind.parse(text).ok(), expected, "{text}");
+        }
     }
 
     /// A view must reach nothing but its own tables.
@@ -600,7 +911,7 @@ mod tests {
             let text = format!("{TABLE}{sql};\n{HANDLER}");
             assert!(ViewDefinition::parse(&text).is_err(), "{sql}");
         }
-        check_error(&format!("{TABLE}-- on: a/b\ndrop table t"), 3, "not authorized");
+        check_error(&format!("{TABLE}-- on: a/b\ndrop table t"), 3, "alter or drop");
         check_error(&format!("{TABLE}-- on: a/b\nvacuum"), 3, "insert, update or delete");
     }
 

@@ -1,8 +1,19 @@
 //! The parameters of statements for events.
 
-use rusqlite::{Statement, types::Null};
-use serde_json::Value;
+use rusqlite::Statement;
 use stead_api::FeedEvent;
+
+use crate::event_data::EventData;
+
+/// An event, as the statements of a view get it.
+pub struct AppliedEvent<'a> {
+    /// The event in the feed.
+    pub stored: &'a FeedEvent,
+    /// The name in the view's header. The stored event may have an alias.
+    pub name: &'a str,
+    /// The data.
+    pub data: EventData<'a>,
+}
 
 /// The source of a parameter's value.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,7 +65,7 @@ impl EventParameter {
         matches!(self, Self::Field(_))
     }
 
-    /// Sets the parameter of a statement to the event's value. `data` is the event's data if it is JSON.
+    /// Sets the parameter of a statement to the event's value.
     ///
     /// # Errors
     /// If the value is too large.
@@ -62,22 +73,15 @@ impl EventParameter {
         &self,
         statement: &mut Statement<'_>,
         index: usize,
-        event: &FeedEvent,
-        data: Option<&Value>,
+        AppliedEvent { stored: event, name, data }: &AppliedEvent<'_>,
     ) -> rusqlite::Result<()> {
         let integer = |number| i64::try_from(number).unwrap_or(i64::MAX);
         match self {
-            Self::Field(name) => {
-                let value = data.and_then(|data| data.get(name)).unwrap_or(&Value::Null);
-                bind_json(statement, index, value)
-            }
+            Self::Field(name) => data.bind_field(statement, index, name),
             Self::Entity => statement.raw_bind_parameter(index, event.address.to_string()),
             Self::Id => statement.raw_bind_parameter(index, event.address.id.as_str()),
-            Self::Event => statement.raw_bind_parameter(index, event.event.name.as_str()),
-            Self::Data => match data.and_then(|_| std::str::from_utf8(&event.event.body).ok()) {
-                Some(json) => statement.raw_bind_parameter(index, json),
-                None => statement.raw_bind_parameter(index, event.event.body.as_slice()),
-            },
+            Self::Event => statement.raw_bind_parameter(index, *name),
+            Self::Data => statement.raw_bind_parameter(index, data.whole()),
             Self::Sequence => {
                 statement.raw_bind_parameter(index, integer(event.event.sequence.get()))
             }
@@ -88,18 +92,32 @@ impl EventParameter {
     }
 }
 
-/// Converts JSON as SQLite's own JSON functions do. Whole numbers of more than 63 bits become real numbers.
-fn bind_json(statement: &mut Statement<'_>, index: usize, value: &Value) -> rusqlite::Result<()> {
-    match value {
-        Value::Null => statement.raw_bind_parameter(index, Null),
-        Value::Bool(value) => statement.raw_bind_parameter(index, value),
-        Value::Number(number) => match number.as_i64() {
-            Some(number) => statement.raw_bind_parameter(index, number),
-            None => statement.raw_bind_parameter(index, number.as_f64()),
-        },
-        Value::String(text) => statement.raw_bind_parameter(index, text.as_str()),
-        Value::Array(_) | Value::Object(_) => {
-            statement.raw_bind_parameter(index, value.to_string())
-        }
+/// The paths that a statement reads from `@data`, as in `@data ->> '$.address.city'`. A path ends at its first index.
+pub fn data_paths(sql: &str) -> impl Iterator<Item = &str> {
+    sql.match_indices("@data").filter_map(|(start, parameter)| {
+        let before = sql.get(..start)?.trim_end().trim_end_matches('(').trim_end();
+        let function = before.rsplit(|c: char| !c.is_ascii_alphabetic() && c != '_').next()?;
+        let takes_path = ["json_extract", "json_each", "json_tree", "json_array_length"]
+            .iter()
+            .any(|known| known.eq_ignore_ascii_case(function));
+        let rest = sql.get(start + parameter.len()..)?.trim_start();
+        let argument = rest.strip_prefix(',').filter(|_| takes_path);
+        let rest = rest.strip_prefix("->>").or(rest.strip_prefix("->")).or(argument)?;
+        let (path, after) = rest.trim_start().strip_prefix('\'')?.split_once('\'')?;
+        let path = path.strip_prefix("$.").unwrap_or(path).split('[').next()?;
+        let is_computed = after.trim_start().starts_with("||");
+        (!path.is_empty() && !path.contains(['$', '"']) && !is_computed).then_some(path)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn constant_paths_into_the_data_are_found() {
+        let sql = "select @data ->> '$.a.b', @data->'c', JSON_EACH(@data, '$.d[0].e'), @data ->> '$', \
+            coalesce(@data, 'f'), @data ->> '$.g' || :h";
+        assert_eq!(data_paths(sql).collect::<Vec<_>>(), ["a.b", "c", "d"]);
     }
 }

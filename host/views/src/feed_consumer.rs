@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use stead_api::{CallError, FeedPage, FeedQuery};
-use stead_model::{Address, EntityType, FeedPosition, PartitionId};
+use stead_model::{Address, EntityType, EventNames, FeedPosition, PartitionId};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch},
     task::JoinSet,
@@ -13,7 +13,7 @@ use tokio::{
 
 use crate::{
     blocking_handle::BlockingHandle,
-    database::{DatabaseError, ViewDatabase},
+    database::{DatabaseError, NamesByType, ViewDatabase},
     read_your_writes::AppliedPositions,
 };
 
@@ -31,6 +31,9 @@ const READ_DELAY: Duration = Duration::from_millis(5);
 /// The delay after an error. It doubles each time.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+/// How long a view waits until its node has loaded a type, before that is a problem. Compiling may take this long.
+const VERSION_WAIT: Duration = Duration::from_secs(30);
+const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Reads the feeds of the cluster's partitions.
 pub trait FeedSource: Send + Sync + 'static {
@@ -39,6 +42,9 @@ pub trait FeedSource: Send + Sync + 'static {
 
     /// The partition of an entity.
     fn partition_of(&self, entity: &Address) -> PartitionId;
+
+    /// The names of a type's events, as far as this node knows them.
+    fn event_names(&self, entity_type: &EntityType) -> Arc<EventNames>;
 
     /// Returns events of a partition. `None` if the position was lost with a quorum.
     fn feed(&self, query: FeedQuery) -> BoxFuture<'_, Result<Option<FeedPage>, CallError>>;
@@ -133,7 +139,7 @@ impl FeedConsumer {
                 }
             }
             let read: Vec<PartitionId> = pages.iter().map(|(partition, _)| *partition).collect();
-            match apply(&mut database, pages, progress).await {
+            match apply(&mut database, pages, || self.event_names(), progress).await {
                 Ok(()) => {}
                 Err(End::Return) => return,
                 Err(End::Wait) => {
@@ -157,6 +163,10 @@ impl FeedConsumer {
         }
     }
 
+    fn event_names(&self) -> NamesByType {
+        self.types.iter().map(|source| (source.clone(), self.source.event_names(source))).collect()
+    }
+
     /// Lets queries see what was applied of these partitions.
     fn announce(&self, database: &ViewDatabase, partitions: &[PartitionId]) {
         let positions =
@@ -177,13 +187,14 @@ enum End {
 async fn apply(
     database: &mut BlockingHandle<ViewDatabase>,
     pages: Vec<(PartitionId, FeedPage)>,
+    event_names: impl Fn() -> NamesByType,
     progress: &watch::Sender<Progress>,
 ) -> Result<(), End> {
     let pages = Arc::new(pages);
-    let (mut from, mut delay) = (0, RETRY_DELAY_MIN);
+    let (mut from, mut delay, begin) = (0, RETRY_DELAY_MIN, Instant::now());
     loop {
-        let pages = Arc::clone(&pages);
-        let work = database.run(move |database| database.apply(&pages, from));
+        let (pages, names) = (Arc::clone(&pages), event_names());
+        let work = database.run(move |database| database.apply(&pages, from, &names));
         // Fails if SQLite's binding panics, or the runtime is shutting down.
         let done = work.await.inspect_err(|error| request_rebuild(progress, error.to_string()));
         match done.map_err(|_| End::Return)? {
@@ -202,6 +213,12 @@ async fn apply(
             Err(error @ DatabaseError::TooManyFailures(_)) => {
                 report(&database.get(), progress, Some(error.to_string()));
                 return Err(End::Wait);
+            }
+            Err(error @ DatabaseError::UnknownVersion(..)) => {
+                if begin.elapsed() >= VERSION_WAIT {
+                    report(&database.get(), progress, Some(error.to_string()));
+                }
+                tokio::time::sleep(VERSION_POLL_INTERVAL).await;
             }
             Err(error @ DatabaseError::Storage(_)) => {
                 report(&database.get(), progress, Some(error.to_string()));

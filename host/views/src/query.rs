@@ -76,8 +76,10 @@ impl QueryConnection {
         limits: ProcessLimits,
     ) -> Result<Vec<u8>, QueryError> {
         // rusqlite would parse all statements in a recursion.
-        let parts = sql_text::split(sql, &[]);
-        let parts = parts.map_err(|(line, reason)| refusal(format!("line {line}: {reason}")))?;
+        let parts = sql_text::split(sql);
+        let mut parts =
+            parts.map_err(|(line, reason)| refusal(format!("line {line}: {reason}")))?;
+        parts.retain(|part| !matches!(part, Part::Comment(_)));
         let [Part::Statement { sql, .. }] = parts.as_slice() else {
             return Err(refusal("a query is a single statement"));
         };
@@ -169,7 +171,12 @@ fn write_row(
         result.extend(match value {
             ValueRef::Null => b"null".to_vec(),
             ValueRef::Integer(value) => json(&value),
-            // JSON has no infinite numbers; they become null.
+            ValueRef::Real(value) if value.is_infinite() => {
+                let column = String::from_utf8_lossy(key);
+                return Err(refusal(format!(
+                    "the column {column} has an infinite number, which JSON lacks; select it with `cast(… as text)`"
+                )));
+            }
             ValueRef::Real(value) => json(&value),
             ValueRef::Text(text) => json(&String::from_utf8_lossy(text)),
             ValueRef::Blob(bytes) => json(&BASE64_STANDARD.encode(bytes)),

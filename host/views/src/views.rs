@@ -36,6 +36,7 @@ use crate::{
     query_worker::QueryRequest,
     read_your_writes::{AppliedPositions, LatestEvents, WAIT_MAX},
     transfer::{CopyPart, CopyRequest, CopySource, Exports, Import},
+    rules::ViewRules,
 };
 
 /// The delay before a copy that can't be opened is tried again.
@@ -49,7 +50,7 @@ const REBUILD_DELAY_MAX: Duration = Duration::from_secs(600);
 pub struct DeployedView {
     /// Grows with each deployment.
     pub version: SequenceNumber,
-    /// The content of the view's file.
+    /// The content of the view's file, [marked](ViewRules::mark) with its rules.
     pub sql: Arc<str>,
 }
 
@@ -367,6 +368,12 @@ impl Views {
         self.lock().iter().filter_map(|(name, copies)| copies.status(name)).collect()
     }
 
+    /// Returns how many entities the copy that answers queries ignores.
+    #[must_use]
+    pub fn ignored_entities(&self, name: &ViewName) -> u64 {
+        self.serving(name).map_or(0, |copy| copy.progress.borrow().failed_entities)
+    }
+
     /// Queries a view. Returns the rows as a JSON array of objects. They include all events that the entities in
     /// `after` have now.
     ///
@@ -457,6 +464,7 @@ impl Copies {
         let next_problem = next_problem.map(|problem| format!("the new version: {problem}"));
         let damage = copy.damage.get().map(|reason| format!("the copy is damaged: {reason}"));
         let state = if self.serving.is_some() { ViewState::Ready } else { ViewState::Building };
+        let newest = self.next.as_ref().unwrap_or(copy);
         Some(ViewStatus {
             name: name.clone(),
             version: copy.version,
@@ -465,7 +473,10 @@ impl Copies {
             queries: copy.definition.queries.iter().map(query_pattern).collect(),
             events: progress.events,
             failed_entities: progress.failed_entities,
-            source_events: self.next.as_ref().unwrap_or(copy).source_events(),
+            source_events: newest.source_events(),
+            source_fields: newest.definition.source_fields.clone(),
+            follows_aliases: newest.definition.rules == ViewRules::Second,
+            warnings: newest.definition.warnings(),
             problem: next_problem.or(damage).or(progress.problem),
         })
     }

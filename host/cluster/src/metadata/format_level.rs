@@ -22,6 +22,8 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a new cluster may take to reach the level of its nodes.
+const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a node knows about levels.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -53,6 +55,19 @@ impl ClusterLevel {
         let cluster =
             if self.consensus.is_single_node() { self.supported } else { self.current.current() };
         LevelReport { cluster, supported: self.supported }
+    }
+
+    /// Whether the cluster has a level. Waits a little if all live nodes support the level, as in a new cluster.
+    pub async fn reaches(&self, level: FormatLevel) -> bool {
+        if self.report().cluster >= level {
+            return true;
+        }
+        let (nodes, extract) = (self.liveness.alive(), expect_response!(FormatLevel));
+        let reports =
+            self.rpc.call_all(nodes, &Request::FormatLevel, RESPONSE_TIMEOUT, extract).await;
+        let raised = self.current.wait_for(|current| *current >= level);
+        reports.values().all(|report| report.supported >= level)
+            && tokio::time::timeout(RAISE_TIMEOUT, raised).await.is_ok()
     }
 
     /// Checks that this node supports a level of its cluster.

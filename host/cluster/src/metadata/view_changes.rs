@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use stead_api::ViewError;
 use stead_journal::StoredEvent;
 use stead_model::{Event, SequenceNumber, ViewName};
-use stead_views::{DeployedView, DeployedViews};
+use stead_views::{DeployedView, DeployedViews, ViewRules};
 
 use super::{
     fold::{MetadataFold, MetadataState},
@@ -16,7 +16,7 @@ use super::{
 /// The most views in a cluster. Each node has a copy of each.
 const VIEWS_MAX: usize = 100;
 /// The format of an event's body: this byte, the length of the view's name, the name, and for a deployment the
-/// content of the view's file.
+/// definition: the content of the view's file, with the marker of its [`ViewRules`].
 const FORMAT: u8 = 1;
 
 /// A change of a view.
@@ -104,7 +104,10 @@ impl ViewChanges {
         let deployed = self.deployed.current().views;
         match change {
             ViewChange::Deploy { name, sql } => match deployed.get(name) {
-                Some(view) if view.sql == *sql => return Ok(Some(view.version)),
+                // Newer rules alone are no change: a new copy would lack the events that were dropped.
+                Some(view) if ViewRules::split(&view.sql).1 == ViewRules::split(sql).1 => {
+                    return Ok(Some(view.version));
+                }
                 None if deployed.len() >= VIEWS_MAX => {
                     let reason = format!("the cluster has {VIEWS_MAX} views, which is the maximum");
                     return Err(ViewError::Limit(reason));

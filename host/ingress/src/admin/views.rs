@@ -9,6 +9,7 @@ use axum::{
 };
 use http::{StatusCode, header::CONTENT_TYPE};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use stead_api::{ViewParameter, ViewQuery, ViewStatus};
 use stead_model::SequenceNumber;
 
@@ -16,7 +17,7 @@ use super::{
     AdminState,
     extract::{AdminResult, PathView, read_body, read_json},
 };
-use crate::{problem::Problem, read_your_writes, service_errors};
+use crate::{problem::Problem, read_your_writes, service_errors, view_response};
 
 /// The response to a listing.
 #[derive(Serialize)]
@@ -65,7 +66,7 @@ pub async fn delete(
 struct SqlQuery {
     sql: String,
     #[serde(default)]
-    parameters: BTreeMap<String, ViewParameter>,
+    parameters: BTreeMap<String, Box<RawValue>>,
 }
 
 /// `POST /views/{view}/query`: returns the rows of any statement that only reads.
@@ -76,8 +77,24 @@ pub async fn query(
 ) -> AdminResult<Response> {
     let after = read_your_writes::entities(request.headers())?;
     let SqlQuery { sql, parameters } = read_json(&admin, request).await?;
-    let query = ViewQuery::Sql { sql, parameters: parameters.into_iter().collect() };
-    let rows = admin.service.query_view(name, query, after).await;
+    let parameters = parameters.into_iter().map(|(name, json)| parameter(name, json.get()));
+    let query = ViewQuery::Sql { sql, parameters: parameters.collect::<Result<_, _>>()? };
+    let rows = admin.service.query_view(name.clone(), query, after).await;
     let rows = rows.map_err(service_errors::view_problem)?;
-    Ok(([(CONTENT_TYPE, "application/json")], rows).into_response())
+    let response = ([(CONTENT_TYPE, "application/json")], rows).into_response();
+    Ok(view_response::mark_ignored(&*admin.service, &name, response))
+}
+
+/// A number gets the value that it would have as the field of an event.
+fn parameter(name: String, json: &str) -> Result<(String, ViewParameter), Problem> {
+    let value = match serde_json::from_str(json) {
+        Ok(ViewParameter::Real(_)) => ViewParameter::of_number(json),
+        Ok(value) => value,
+        Err(_) => {
+            let detail =
+                format!("the parameter {name:?} is not null, a boolean, a number or a string");
+            return Err(Problem::bad_request("malformed-body", detail));
+        }
+    };
+    Ok((name, value))
 }

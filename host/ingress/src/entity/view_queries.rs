@@ -15,7 +15,7 @@ use crate::{
     problem::Problem,
     query_pairs, read_your_writes,
     server_sent_events::{self, ServerSentEvent},
-    service_errors,
+    service_errors, view_response,
 };
 
 /// The prefix of the paths.
@@ -59,11 +59,15 @@ pub async fn run<B>(
             let detail = "Stead-After: a query that is followed gets the latest events by itself";
             return Err(Problem::bad_request("malformed-header", detail));
         }
-        return follow(ingress, request.headers(), LiveQuery { view, name, arguments }).await;
+        let query = LiveQuery { view: view.clone(), name, arguments };
+        let response = follow(ingress, request.headers(), query).await?;
+        return Ok(view_response::mark_ignored(&*ingress.service, &view, response));
     }
     let query = ViewQuery::Named { name, arguments };
-    let rows = ingress.service.query_view(view, query, after).await;
-    Ok(IngressBody::response("application/json", rows.map_err(service_errors::view_problem)?))
+    let rows = ingress.service.query_view(view.clone(), query, after).await;
+    let response =
+        IngressBody::response("application/json", rows.map_err(service_errors::view_problem)?);
+    Ok(view_response::mark_ignored(&*ingress.service, &view, response))
 }
 
 async fn follow(

@@ -110,6 +110,12 @@ async fn operators_deploy_views_and_query_them_with_sql() {
     let body = r#"{"sql": "select :a", "parameters": {"a": 7}}"#;
     let rows = post(server.address, "/views/orders/query", body).await;
     assert_eq!(rows.json(), r#"Sql { sql: "select :a", parameters: [("a", Integer(7))] }"#);
+    let body = r#"{"sql": "", "parameters": {"a": 18446744073709551615}}"#;
+    let rows = post(server.address, "/views/orders/query", body).await;
+    assert_eq!(
+        rows.json(),
+        r#"Sql { sql: "", parameters: [("a", Text("18446744073709551615"))] }"#
+    );
     let body = r#"{"sql": "select :a", "parameters": {"a": [7]}}"#;
     post(server.address, "/views/orders/query", body).await.problem(400, "malformed-body");
     send(server.address, "DELETE", "/views/others", &[], b"").await.problem(404, "unknown-view");

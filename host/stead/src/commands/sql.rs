@@ -46,6 +46,11 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let path = format!("{}/query", views::path(&args.view));
     let request = Request::new(http::Method::POST, path).json(&json!({ "sql": args.sql }));
     let response = session.admin.send(&action, request).await?;
+    if let Some(count) = response.headers.get("stead-ignored-entities") {
+        let count = count.to_str().unwrap_or_default();
+        screen
+            .warning(format_args!("the view ignores entities ({count}); `stead views` shows why"));
+    }
     if screen.json {
         return screen.document(&response.body);
     }

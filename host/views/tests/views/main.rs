@@ -4,6 +4,7 @@
 
 mod live_queries;
 mod queries;
+mod rules;
 mod support;
 
 use std::{

@@ -16,10 +16,12 @@ use stead_api::{
     CallError, FeedEvent, FeedPage, FeedQuery, StoredEvent, ViewError, ViewQuery, ViewStatus,
 };
 use stead_model::{
-    Address, EntryId, FeedPosition, LogIndex, PartitionId, SequenceNumber, Term, TimestampMs,
-    TypeVersion, ViewName,
+    Address, EntityType, EntryId, EventNames, FeedPosition, LogIndex, PartitionId, SequenceNumber,
+    Term, TimestampMs, TypeVersion, ViewName,
 };
-use stead_views::{DeployedView, DeployedViews, FeedSource, PlantedBug, ViewOptions, Views};
+use stead_views::{
+    DeployedView, DeployedViews, FeedSource, PlantedBug, ViewOptions, ViewRules, Views,
+};
 use tokio::{sync::watch, task::JoinHandle};
 
 /// How long a test waits for a view.
@@ -38,6 +40,8 @@ pub struct Feeds {
     pub has_large_pages: AtomicBool,
     /// Whether no partition has a leader.
     pub is_unavailable: AtomicBool,
+    /// The names of the events of all types. Without them, no event has an alias.
+    pub event_names: Mutex<Option<EventNames>>,
 }
 
 impl Feeds {
@@ -98,6 +102,11 @@ impl FeedSource for Feeds {
 
     fn partition_of(&self, entity: &Address) -> PartitionId {
         PartitionId(partition_of(&entity.to_string()) as u16)
+    }
+
+    fn event_names(&self, _: &EntityType) -> Arc<EventNames> {
+        let names = self.event_names.lock().expect("not poisoned").clone();
+        Arc::new(names.unwrap_or_else(EventNames::of_undeployed_type))
     }
 
     fn feed(&self, query: FeedQuery) -> BoxFuture<'_, Result<Option<FeedPage>, CallError>> {
@@ -173,7 +182,12 @@ impl Node {
     }
 
     pub fn deploy(&self, version: u64, sql: &str) {
-        stead_views::check(sql).expect("a valid view");
+        self.deploy_with(ViewRules::Second, version, sql);
+    }
+
+    pub fn deploy_with(&self, rules: ViewRules, version: u64, sql: &str) {
+        let sql = rules.mark(sql).expect("a file");
+        stead_views::check(&sql).expect("a valid view");
         let view = DeployedView { version: SequenceNumber(version), sql: sql.into() };
         self.deployed.send_modify(|deployed| drop(deployed.views.insert(name(), view)));
     }
