@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use stead_model::{Description, EventKind};
+use stead_model::{Description, EventKind, Operation};
 
 use crate::{Bounds, Content, Endpoint, Interface, Object, Shape};
 
@@ -50,6 +50,19 @@ pub fn find_caller_conflicts(old: Interface<'_>, new: Interface<'_>) -> Vec<Stri
     changes
 }
 
+/// Why a program that reads the events of one version may fail at those of the next.
+#[must_use]
+pub fn conflict_with_readers(old: &EventKind, new: &EventKind) -> Option<String> {
+    BodyRole::Reply.compare_content(&Content::of_event(new), &Content::of_event(old), "body")
+}
+
+/// Why a command may refuse an event that a subscription sends as its argument.
+#[must_use]
+pub fn conflict_with_command(event: &EventKind, operation: &Operation) -> Option<String> {
+    let argument = Endpoint { operation, is_command: true }.argument();
+    BodyRole::Subscribed.compare_content(&Content::of_event(event), &argument, "event")
+}
+
 /// The events that a version can replay.
 pub struct ReadableEvents(BTreeMap<String, Content>);
 
@@ -61,7 +74,7 @@ impl ReadableEvents {
             description
                 .events
                 .iter()
-                .map(|kind| (kind.name.clone(), event_content(kind)))
+                .map(|kind| (kind.name.clone(), Content::of_event(kind)))
                 .collect(),
         )
     }
@@ -69,13 +82,13 @@ impl ReadableEvents {
     /// Whether a kind of event has the same structure in this version.
     #[must_use]
     pub fn has_unchanged(&self, kind: &EventKind) -> bool {
-        self.0.get(&kind.name) == Some(&event_content(kind))
+        self.0.get(&kind.name) == Some(&Content::of_event(kind))
     }
 
     /// Why events of an older kind may be unreadable. `None` if all are readable.
     #[must_use]
     pub fn conflict_with_kind(&self, kind: &EventKind) -> Option<String> {
-        self.conflict(&kind.name, &event_content(kind))
+        self.conflict(&kind.name, &Content::of_event(kind))
     }
 
     /// Why a stored event is unreadable. `body` is `None` unless the event has JSON data.
@@ -97,16 +110,14 @@ impl ReadableEvents {
     }
 }
 
-fn event_content(kind: &EventKind) -> Content {
-    Content::new(&kind.content_type, kind.schema.as_deref())
-}
-
 /// What is compared. Each method returns the first conflict.
 #[derive(Clone, Copy, PartialEq)]
 enum BodyRole {
     Argument,
     Reply,
     Event,
+    /// An event that is the argument of another type's command.
+    Subscribed,
 }
 
 impl BodyRole {
@@ -114,7 +125,8 @@ impl BodyRole {
         let no_fields = Shape::Object(Object { fields: BTreeMap::new(), is_closed: true });
         match (written, read) {
             _ if written == read => None,
-            (_, Content::Empty) if self != Self::Argument => None,
+            (_, Content::Empty) if matches!(self, Self::Reply | Self::Event) => None,
+            (_, Content::Bytes(_)) if self == Self::Subscribed => None,
             (Content::Json(written), Content::Json(read)) => {
                 self.compare_shape(written, read, path)
             }
@@ -131,6 +143,8 @@ impl BodyRole {
     fn compare_shape(self, written: &Shape, read: &Shape, path: &str) -> Option<String> {
         let is_accepted = match (written, read) {
             (_, Shape::Any) => true,
+            // Without a schema, as for a topic, nothing is known about the event.
+            (Shape::Any | Shape::Map(_), _) if self == Self::Subscribed => true,
             (Shape::Union(all), _) => {
                 return all.iter().find_map(|one| self.compare_shape(one, read, path));
             }
@@ -172,13 +186,17 @@ impl BodyRole {
             }
             _ => written == read,
         };
-        let verb = if self == Self::Reply { "can now be" } else { "can no longer be" };
+        let verb = match self {
+            Self::Reply => "can now be",
+            Self::Argument | Self::Event => "can no longer be",
+            Self::Subscribed => "can be",
+        };
         (!is_accepted).then(|| format!("{path} {verb} {}", describe(written)))
     }
 
-    /// Callers don't check the bounds of replies.
+    /// Callers don't check the bounds of replies. The bounds of a subscriber usually differ only because its language does.
     fn compare_bounds(self, written: Bounds, read: Bounds, path: &str) -> Option<String> {
-        (self != Self::Reply && !read.contains(written))
+        (matches!(self, Self::Argument | Self::Event) && !read.contains(written))
             .then(|| format!("{path} has narrower limits: {} to {}", read.min, read.max))
     }
 
@@ -186,12 +204,15 @@ impl BodyRole {
         for (name, wanted) in &read.fields {
             let given = written.fields.get(name);
             // The schema of an event describes what is recorded. A replay also accepts missing fields.
-            let has_fallback = self == Self::Event
+            let has_fallback = matches!(self, Self::Event | Self::Subscribed)
                 && (wanted.has_default || wanted.shape.alternatives().contains(&Shape::Null));
             if wanted.is_required && !has_fallback && !given.is_some_and(|given| given.is_required)
             {
-                let change =
-                    if self == Self::Reply { "can now be missing" } else { "is now required" };
+                let change = match self {
+                    Self::Reply => "can now be missing",
+                    Self::Argument | Self::Event => "is now required",
+                    Self::Subscribed => "can be missing",
+                };
                 return Some(format!("{path}.{name} {change}"));
             }
             let conflict = given.and_then(|given| {
@@ -202,7 +223,12 @@ impl BodyRole {
             }
         }
         let unknown = written.fields.keys().find(|name| !read.fields.contains_key(*name))?;
-        (self == Self::Argument && read.is_closed).then(|| format!("{path}.{unknown} was removed"))
+        let change = match self {
+            Self::Argument => "was removed",
+            Self::Subscribed => "is unknown to the command",
+            Self::Reply | Self::Event => return None,
+        };
+        read.is_closed.then(|| format!("{path}.{unknown} {change}"))
     }
 }
 

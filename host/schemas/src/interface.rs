@@ -1,6 +1,6 @@
 //! The part of a type that callers see.
 
-use stead_model::{Description, Manifest, Operation, is_json, media_type};
+use stead_model::{Description, EventKind, Manifest, Operation, is_json, media_type};
 
 use crate::Shape;
 
@@ -78,6 +78,10 @@ impl Content {
             media_type if is_json(&media_type) => Self::Json(Shape::parse(schema)),
             media_type => Self::Bytes(media_type),
         }
+    }
+
+    pub(crate) fn of_event(kind: &EventKind) -> Self {
+        Self::new(&kind.content_type, kind.schema.as_deref())
     }
 
     /// Whether an empty body is a valid argument.

@@ -10,6 +10,7 @@
 pub mod clients;
 pub mod compatibility;
 mod definitions;
+pub mod event_fields;
 mod interface;
 mod names;
 pub mod openapi;

@@ -59,4 +59,17 @@ async fn subscriber_gets_each_event_once_although_nodes_are_lost() {
         status["subscription"] == "copy/serials" && status["unsent-since"].is_null()
     };
     assert!(listed.iter().all(is_sent), "{listed:?}");
+
+    // Each node counts what it skips as a leader, and any node reports the sum.
+    let keyless = json!({"type": "recorder", "key": "absent", "events": {"recorded": "publish"}});
+    let manifest = json!({"type": "keyless", "subscriptions": {"all": keyless}});
+    let deployed = cluster.node(0).deploy_bytes(stead_model::topic::COMPONENT, &manifest).await;
+    assert!(deployed["warnings"].to_string().contains("the key absent is no field"), "{deployed}");
+    let events: u64 = journal.values().map(|events| events.len() as u64).sum();
+    let are_counted = async || {
+        let listed = cluster.node(2).admin_get("/subscriptions").await.json();
+        let reports = listed["subscriptions"].as_array().into_iter().flatten();
+        reports.filter_map(|report| report["skipped"]["count"].as_u64()).sum::<u64>() >= events
+    };
+    cluster.node(2).wait_until("all skipped events are counted", are_counted).await;
 }

@@ -13,6 +13,7 @@ mod event_stream;
 mod events;
 mod extract;
 mod feeds;
+mod reader_warnings;
 mod snapshots;
 mod status;
 mod subscriptions;

@@ -15,6 +15,7 @@ use stead_model::{ComponentHash, EntityType, TypeVersion};
 use super::{
     AdminInner, AdminState,
     extract::{AdminResult, PathType, read_json},
+    reader_warnings::Types,
 };
 use crate::{check_routes, problem::Problem, service_errors};
 
@@ -70,10 +71,26 @@ pub async fn deploy(
         .map_err(|error| manifest_problem(error.to_string()))?;
     // The service finds conflicts with other types; malformed routes are found here.
     check_routes([&manifest]).map_err(|error| manifest_problem(error.to_string()))?;
+    let previous = find_type(&admin, &entity_type).ok();
     match admin.service.deploy(component, manifest).await {
-        Ok(deployed) => Ok(Json(json!(*deployed))),
+        Ok(deployed) => Ok(with_warnings(&admin, previous.as_deref(), &deployed)),
         Err(error) => Err(admin.deploy_problem(error)),
     }
+}
+
+/// The type after a change, with the member `warnings` if readers of events don't fit it.
+fn with_warnings(
+    admin: &AdminInner,
+    previous: Option<&DeployedType>,
+    new: &DeployedType,
+) -> Json<Value> {
+    let warnings =
+        Types(&admin.service.types()).check_deployment(previous, new, &admin.service.views());
+    let mut document = json!(new);
+    if let Some(members) = document.as_object_mut().filter(|_| !warnings.is_empty()) {
+        members.insert("warnings".into(), json!(warnings));
+    }
+    Json(document)
 }
 
 fn manifest_problem(reason: String) -> Problem {
@@ -94,8 +111,9 @@ pub async fn rollback(
     request: Request,
 ) -> AdminResult<Json<Value>> {
     let Rollback { version } = read_json(&admin, request).await?;
+    let previous = find_type(&admin, &entity_type).ok();
     match admin.service.rollback(entity_type.clone(), version).await {
-        Ok(deployed) => Ok(Json(json!(*deployed))),
+        Ok(deployed) => Ok(with_warnings(&admin, previous.as_deref(), &deployed)),
         Err(error) => {
             let problem = admin.deploy_problem(error.clone());
             Err(match (error, admin.service.versions(&entity_type)) {

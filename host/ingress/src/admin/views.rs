@@ -16,6 +16,7 @@ use stead_model::SequenceNumber;
 use super::{
     AdminState,
     extract::{AdminResult, PathView, read_body, read_json},
+    reader_warnings::Types,
 };
 use crate::{problem::Problem, read_your_writes, service_errors, view_response};
 
@@ -27,7 +28,12 @@ pub struct ViewList {
 
 /// `GET /views`.
 pub async fn list(State(admin): State<AdminState>) -> Json<ViewList> {
-    Json(ViewList { views: admin.service.views() })
+    let (types, mut views) = (admin.service.types(), admin.service.views());
+    for view in &mut views {
+        let warnings = Types(&types).check_view(view);
+        view.warnings.extend(warnings);
+    }
+    Json(ViewList { views })
 }
 
 /// The response to a deployment.

@@ -10,6 +10,7 @@ use crate::{
     client_flags::{ClientFlags, Session},
     error::CliError,
     exit_code::ExitCode,
+    project::print_warnings,
 };
 
 /// Return to an earlier version of an entity type.
@@ -41,6 +42,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let path = format!("{}/rollback", type_path(&args.entity_type));
     let request = Request::new(Method::POST, path).json(&json!({"version": version}));
     let response = session.admin.send(&action, request).await?;
+    print_warnings(&response, &action, &session.screen)?;
     if session.screen.json {
         return session.screen.document(&response.body);
     }

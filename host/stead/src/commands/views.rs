@@ -12,7 +12,7 @@ use crate::{
     client::Request,
     client_flags::{ClientFlags, Session},
     error::CliError,
-    output::{Table, escape_controls, format_count, spinner},
+    output::{Screen, Table, escape_controls, format_count, spinner},
     text_file::read_text,
 };
 
@@ -70,7 +70,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     }
     let mut table =
         Table::new(["view", "state", "events", "ignored entities", "queries", "problem"]);
-    for view in views {
+    for view in &views {
         table.add_row([
             view.name.to_string(),
             match (view.state, view.next_version) {
@@ -82,10 +82,18 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
             format_count(view.events),
             format_count(view.failed_entities),
             escape_controls(&view.queries.join(", ")),
-            escape_controls(&view.problem.unwrap_or_default()),
+            escape_controls(view.problem.as_deref().unwrap_or_default()),
         ]);
     }
-    screen.table(&table)
+    screen.table(&table)?;
+    views.iter().for_each(|view| warn(view, screen));
+    Ok(())
+}
+
+fn warn(view: &ViewStatus, screen: &Screen) {
+    for warning in &view.warnings {
+        screen.warning(format_args!("the view {}: {}", view.name, escape_controls(warning)));
+    }
 }
 
 /// Creates or replaces the view that a file defines. It has the file's name.
@@ -116,29 +124,12 @@ pub async fn deploy(file: &Path, session: &Session) -> Result<(), CliError> {
     if let Some(problem) = &status.problem {
         screen.warning(escape_controls(problem));
     }
-    warn_of_unknown_events(&status, session).await;
+    warn(&status, screen);
     if let Some(query) = status.queries.first() {
         let ingress = session.ingress_url().await;
         screen.line(format_args!("try: curl '{ingress}/views/{name}/{query}'"))?;
     }
     Ok(())
-}
-
-/// An unknown event is usually mistyped. It is no error: its type may be deployed later, or an earlier version has recorded it.
-async fn warn_of_unknown_events(status: &ViewStatus, session: &Session) {
-    let Ok(types) = session.deployed_types().await else { return };
-    for (entity_type, event) in status.source_events.iter().filter_map(|text| text.split_once('/'))
-    {
-        let deployed =
-            types.iter().find(|known| known.manifest.entity_type.as_str() == entity_type);
-        let warning = match deployed.map(|deployed| &deployed.description.events) {
-            Some(events) if events.iter().any(|known| known.name == event) => continue,
-            Some(_) => format!("`stead ls {entity_type}` lists no such event"),
-            None => format!("the type {entity_type} is not deployed"),
-        };
-        let warning = format!("the view reads {entity_type}/{event}, but {warning}");
-        session.screen.warning(escape_controls(&warning));
-    }
 }
 
 async fn wait_until_built(

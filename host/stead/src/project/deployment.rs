@@ -10,7 +10,7 @@ use stead_schemas::Interface;
 
 use super::{Component, compatibility::breaking_changes};
 use crate::{
-    client::{Client, Request, type_path},
+    client::{Client, Request, Response, type_path},
     error::CliError,
     exit_code::ExitCode,
     output::{Screen, bytes_bar, escape_controls, spinner},
@@ -27,16 +27,19 @@ pub struct Deployment {
     pub unchanged: bool,
     /// What the deployment has broken, because it was forced.
     pub breaking_changes: Vec<String>,
+    /// The readers of events that don't fit the type.
+    pub warnings: Vec<String>,
 }
 
 impl Deployment {
-    /// The deployed type as the admin API returns it, with the members `unchanged` and `breaking-changes`.
+    /// The deployed type as the admin API returns it, with the members `unchanged`, `breaking-changes` and `warnings`.
     pub fn to_json(&self) -> Result<Value, CliError> {
         let mut document =
             serde_json::to_value(&self.deployed).map_err(|e| CliError::failed(e.to_string()))?;
         if let Some(document) = document.as_object_mut() {
             document.insert("unchanged".into(), Value::Bool(self.unchanged));
             document.insert("breaking-changes".into(), json!(self.breaking_changes));
+            document.insert("warnings".into(), json!(self.warnings));
         }
         Ok(document)
     }
@@ -54,8 +57,13 @@ pub async fn deploy(
     let path = type_path(name);
     let previous = match fetch_deployed_type(admin, &path).await? {
         Some(current) if current.component == component.hash() && current.manifest == *manifest => {
-            let breaking_changes = Vec::new();
-            return Ok(Deployment { deployed: current, unchanged: true, breaking_changes });
+            let (breaking_changes, warnings) = (Vec::new(), Vec::new());
+            return Ok(Deployment {
+                deployed: current,
+                unchanged: true,
+                breaking_changes,
+                warnings,
+            });
         }
         previous => previous,
     };
@@ -83,11 +91,34 @@ pub async fn deploy(
     }
     changes.for_each(|change| screen.warning(change));
     let action = format!("deploying {name}");
-    let _spinner = spinner(screen, &action);
+    let spinner = spinner(screen, &action);
     let body = json!({"component": uploaded.component, "manifest": manifest});
     let request = Request::new(Method::PUT, path).json(&body);
-    let deployed: DeployedType = admin.send(&action, request).await?.json(&action)?;
-    Ok(Deployment { deployed, unchanged: false, breaking_changes })
+    let response = admin.send(&action, request).await?;
+    drop(spinner);
+    let warnings = print_warnings(&response, &action, screen)?;
+    Ok(Deployment {
+        deployed: response.json(&action)?,
+        unchanged: false,
+        breaking_changes,
+        warnings,
+    })
+}
+
+/// Prints and returns the warnings in the response to a change of a type.
+pub fn print_warnings(
+    response: &Response,
+    action: &str,
+    screen: &Screen,
+) -> Result<Vec<String>, CliError> {
+    #[derive(serde::Deserialize)]
+    struct Changed {
+        #[serde(default)]
+        warnings: Vec<String>,
+    }
+    let Changed { warnings } = response.json(action)?;
+    warnings.iter().for_each(|warning| screen.warning(escape_controls(warning)));
+    Ok(warnings)
 }
 
 /// Fetches the type at a path of the admin API. `None` if it isn't deployed.
