@@ -15,8 +15,10 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+mod allowed_host;
 mod arguments;
 mod bearer_token;
+mod cors;
 mod entity;
 mod json;
 mod limits;
@@ -33,6 +35,7 @@ mod service_errors;
 mod view_response;
 
 pub use admin::serve_admin;
+pub use allowed_host::{AllowedHost, InvalidAllowedHost};
 pub use entity::{RouteError, check_routes, serve_ingress};
 pub use limits::{AdminOptions, BodyLimits, ConnectionLimits, IngressOptions};
 pub use monitoring::serve_monitoring;

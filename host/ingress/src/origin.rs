@@ -11,17 +11,21 @@ use http::{
     header::{HOST, ORIGIN},
 };
 
-use crate::problem::Problem;
+use crate::{AllowedHost, problem::Problem};
 
 /// Checks a request from the address `peer`.
 pub fn check<B>(
     request: &Request<B>,
     peer: IpAddr,
-    allowed_hosts: &[String],
+    allowed_hosts: &[AllowedHost],
 ) -> Result<(), Problem> {
     let text = |name| request.headers().get(name).map(|value| value.to_str().unwrap_or("?"));
-    let is_allowed =
-        |host| allowed_hosts.iter().any(|allowed| allowed.eq_ignore_ascii_case(without_port(host)));
+    let is_allowed_host = |name| allowed_hosts.iter().any(|allowed| allowed.has_name(name));
+    let is_allowed_origin = |origin: &str| {
+        origin
+            .parse()
+            .is_ok_and(|origin| allowed_hosts.iter().any(|allowed| allowed.includes(&origin)))
+    };
     // HTTP/2 has the host in the URI.
     let host = request
         .uri()
@@ -29,14 +33,15 @@ pub fn check<B>(
         .map(|authority| authority.as_str())
         .or_else(|| text(HOST))
         .unwrap_or_default();
-    if peer.is_loopback() && needs_dns(without_port(host)) && !is_allowed(host) {
+    if peer.is_loopback() && needs_dns(without_port(host)) && !is_allowed_host(without_port(host)) {
         return Err(refusal(
             "a client on the node's machine must use localhost or an IP address as the Host",
         ));
     }
-    match text(ORIGIN).map(|origin| origin.split_once("://")) {
+    let is_own = |origin: &str| origin.split_once("://").is_some_and(|(_, origin)| origin == host);
+    match text(ORIGIN) {
         None => Ok(()),
-        Some(Some((_, origin))) if origin == host || is_allowed(origin) => Ok(()),
+        Some(origin) if is_own(origin) || is_allowed_origin(origin) => Ok(()),
         Some(_) => Err(refusal("requests from web pages of other origins are refused")),
     }
 }
@@ -73,8 +78,11 @@ mod tests {
             request = request.header(ORIGIN, origin);
         }
         let peer = IpAddr::from([if loopback { 127 } else { 10 }, 0, 0, 1]);
-        let result =
-            super::check(&request.body(()).expect("a request"), peer, &["shop.example".into()]);
+        let result = super::check(
+            &request.body(()).expect("a request"),
+            peer,
+            &["shop.example".parse().expect("a host")],
+        );
         assert_eq!(result.is_ok(), accepted, "{host} {origin:?} {result:?}");
     }
 

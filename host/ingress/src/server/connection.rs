@@ -18,7 +18,7 @@ use super::{
     response_body::ResponseBody,
     stream::{ClientStream, MonitoredStream},
 };
-use crate::{ConnectionLimits, origin};
+use crate::{ConnectionLimits, cors::Cors, origin};
 
 /// How long an idle HTTP/1.1 connection stays open when the server stops.
 ///
@@ -123,20 +123,27 @@ fn respond<H: Handler>(
         true => service.head_budget.reserve(&mut request),
         false => Ok(()),
     };
-    let admitted =
-        admitted.and_then(|()| origin::check(&request, service.peer, &service.allowed_hosts));
+    let origin = origin::check(&request, service.peer, &service.allowed_hosts);
+    let cors = Cors::of(&request, origin.is_ok() && !service.allowed_hosts.is_empty());
     if service.withdrawal.has_begun() {
         activity.stop();
     }
     let active = activity.start_request(is_http2);
-    // Boxed, because hyper moves this function's future more than once.
-    let response =
-        admitted.map(|()| Box::pin(Arc::clone(&service.handler).handle(request, service.peer)));
+    let response = match (admitted.and(origin), cors.preflight(&request)) {
+        (Err(problem), _) => {
+            Err(problem.into_response_with(|json| H::Body::from(Bytes::from(json))))
+        }
+        // A preflight has no token, and is answered while the node is starting, too.
+        (Ok(()), Some(preflight)) => Err(preflight.map(|()| H::Body::from(Bytes::new()))),
+        // Boxed, because hyper moves this function's future more than once.
+        (Ok(()), None) => Ok(Box::pin(Arc::clone(&service.handler).handle(request, service.peer))),
+    };
     async move {
         let mut response = match response {
             Ok(response) => response.await,
-            Err(problem) => problem.into_response_with(|json| H::Body::from(Bytes::from(json))),
+            Err(immediate) => immediate,
         };
+        cors.add_headers(response.headers_mut());
         if active.is_last() {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }

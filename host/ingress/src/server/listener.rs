@@ -5,6 +5,7 @@ use std::{io, net::SocketAddr};
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::{Withdrawal, tls::TlsCertificate};
+use crate::AllowedHost;
 
 /// A server's socket, and how its connections are secured.
 pub struct Listener {
@@ -13,7 +14,7 @@ pub struct Listener {
     /// With a certificate, the server accepts only TLS.
     pub certificate: Option<TlsCertificate>,
     /// Further names that the headers `Host` and `Origin` may have.
-    pub allowed_hosts: Vec<String>,
+    pub allowed_hosts: Vec<AllowedHost>,
     /// Lets the owner send callers elsewhere before the server stops.
     pub withdrawal: Withdrawal,
 }

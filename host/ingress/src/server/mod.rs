@@ -37,7 +37,7 @@ pub use self::{
     tls::{CertificateError, TlsCertificate},
     withdrawal::Withdrawal,
 };
-use crate::ConnectionLimits;
+use crate::{AllowedHost, ConnectionLimits};
 
 /// Handles requests. All connections share one handler.
 pub(crate) trait Handler: Send + Sync + 'static {
@@ -61,7 +61,7 @@ struct ConnectionService<H> {
     handler: Arc<H>,
     head_budget: Arc<HeadBudget>,
     peer: IpAddr,
-    allowed_hosts: Arc<[String]>,
+    allowed_hosts: Arc<[AllowedHost]>,
     certificate: Option<TlsCertificate>,
     withdrawal: Withdrawal,
 }
@@ -101,7 +101,7 @@ pub(crate) async fn serve<H: Handler>(
     shutdown: impl Future<Output = ()> + Send,
 ) -> ConnectionCounts {
     let Listener { socket: listener, certificate, allowed_hosts, withdrawal } = listener;
-    let allowed_hosts: Arc<[String]> = allowed_hosts.into();
+    let allowed_hosts: Arc<[AllowedHost]> = allowed_hosts.into();
     let limits = Arc::new(limits.clone());
     let builder = Arc::new(builder(&limits));
     // Within what a tokio semaphore can count.

@@ -42,8 +42,9 @@ section! {
         tls_certificate: Option<PathBuf> = "";
         /// A PEM file with the certificate's private key.
         tls_key: Option<PathBuf> = "";
-        /// Host names, separated by commas. Web pages of these hosts may send requests, and clients on this
-        /// machine, such as a proxy, may use them in the header `Host`.
+        /// Hosts or origins, separated by commas, as in `shop.example, http://localhost:5173`. Their web pages
+        /// may send requests and read the responses. Clients on this machine, such as a proxy, may use
+        /// the hosts in the header `Host`.
         allowed_hosts: String = "";
         /// Whether callers learn why an entity's code has failed. The reason may contain the data of other
         /// callers. `stead dev` enables it.
@@ -84,8 +85,9 @@ section! {
         tls_certificate: Option<PathBuf> = "";
         /// A PEM file with the certificate's private key.
         tls_key: Option<PathBuf> = "";
-        /// Host names, separated by commas. Web pages of these hosts may send requests, and clients on this
-        /// machine, such as a proxy, may use them in the header `Host`.
+        /// Hosts or origins, separated by commas, as in `shop.example, http://localhost:5173`. Their web pages
+        /// may send requests and read the responses. Clients on this machine, such as a proxy, may use
+        /// the hosts in the header `Host`.
         allowed_hosts: String = "";
         /// Whether clients on this machine need no token. Turn it off if a proxy or a sidecar on this
         /// machine forwards requests, or if other users have access to the machine.

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use stead_ingress::{Listener, TlsCertificate};
+use stead_ingress::{AllowedHost, Listener, TlsCertificate};
 use tokio::net::TcpListener;
 
 use super::{address_family::bind_with_fallback, describe_busy_port};
@@ -27,13 +27,13 @@ impl Listeners {
             ingress: Listener {
                 socket: listen("ingress.listen", ingress.listen)?,
                 certificate: certificate("ingress", &ingress.tls_certificate, &ingress.tls_key)?,
-                allowed_hosts: hosts(&ingress.allowed_hosts),
+                allowed_hosts: hosts("ingress", &ingress.allowed_hosts),
                 withdrawal: Default::default(),
             },
             admin: Listener {
                 socket: listen("admin.listen", admin.listen)?,
                 certificate: certificate("admin", &admin.tls_certificate, &admin.tls_key)?,
-                allowed_hosts: hosts(&admin.allowed_hosts),
+                allowed_hosts: hosts("admin", &admin.allowed_hosts),
                 withdrawal: Default::default(),
             },
             monitoring: monitoring
@@ -82,8 +82,19 @@ fn certificate(
     }
 }
 
-fn hosts(list: &str) -> Vec<String> {
-    list.split([',', ' ']).filter(|host| !host.is_empty()).map(str::to_owned).collect()
+/// An invalid entry allows nothing, so it doesn't keep the node from starting.
+fn hosts(section: &str, list: &str) -> Vec<AllowedHost> {
+    let entries =
+        list.split(|c: char| c == ',' || c.is_whitespace()).filter(|entry| !entry.is_empty());
+    let parse = |entry: &str| {
+        let parsed = entry.parse::<AllowedHost>();
+        parsed
+            .inspect_err(|error| {
+                tracing::warn!("{section}.allowed-hosts: {entry:?} is ignored: {error}")
+            })
+            .ok()
+    };
+    entries.filter_map(parse).collect()
 }
 
 pub fn local_address(listener: &TcpListener) -> Result<SocketAddr, CliError> {

@@ -15,6 +15,8 @@ use crate::{
 
 /// Shows warnings, and everything that entity code logs.
 const LOG_FILTER: &str = "warn,stead::guest=trace,stead::audit=off";
+/// Web pages of this machine may call the ingress, from any port.
+const LOOPBACK_HOSTS: &str = "localhost, *.localhost, 127.0.0.1, [::1]";
 
 /// Reads the configuration like `stead node`, but with a data directory, free ports and a log
 /// filter for development. `temporary` is the data directory unless `--keep` sets it.
@@ -40,6 +42,9 @@ pub fn node_config(
         config.log.filter = LogFilter(LOG_FILTER.into());
     }
     config.ingress.failure_details |= loaded.settings.is_default("ingress", "failure_details");
+    if loaded.settings.is_default("ingress", "allowed_hosts") {
+        config.ingress.allowed_hosts = LOOPBACK_HOSTS.into();
+    }
     if let Some(port) = args.port {
         config.ingress.listen.set_port(port);
         config.admin.listen.set_port(port + 1);
