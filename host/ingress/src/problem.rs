@@ -128,6 +128,28 @@ impl Problem {
         }
     }
 
+    /// Names a trailing slash as the likely reason why nothing was found.
+    ///
+    /// The slash isn't dropped: it may precede an empty variable, and `DELETE /carts/7/` is not meant for the cart.
+    #[must_use]
+    pub fn noting_trailing_slash(mut self) -> Self {
+        if self.kind.starts_with("unknown-")
+            || matches!(self.kind, "no-public-events" | "malformed-id")
+        {
+            self.detail = format!(
+                "the path ends with a slash: remove it, or add the missing part; {}",
+                self.detail
+            );
+        }
+        self
+    }
+
+    /// The last part of the problem's `type`.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        self.kind
+    }
+
     /// The HTTP status.
     #[must_use]
     pub fn status(&self) -> StatusCode {
@@ -170,6 +192,11 @@ impl Problem {
         response.headers_mut().extend(self.headers);
         response
     }
+}
+
+/// See [`Problem::noting_trailing_slash`].
+pub fn has_trailing_slash(path: &str) -> bool {
+    path.len() > 1 && path.ends_with('/')
 }
 
 impl std::fmt::Display for Problem {

@@ -6,13 +6,19 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use http::{
-    HeaderMap, HeaderValue, Response,
+    HeaderMap, HeaderName, HeaderValue, Response, StatusCode,
     header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE},
 };
 use tokio::sync::watch;
 
 use crate::{problem::Problem, server::Phase};
 
+/// Keeps nginx from buffering a stream.
+pub const NO_BUFFERING: (HeaderName, HeaderValue) =
+    (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
+
+/// When a client connects again after a temporary problem, in milliseconds.
+const RECONNECT_DELAY_MS: u64 = 1_000;
 const MEDIA_TYPE: &str = "text/event-stream";
 /// The largest event that is copied into one buffer.
 const COPIED_BYTES_MAX: usize = 4 << 10;
@@ -58,10 +64,7 @@ pub fn response(
                 let lines = id.into_iter().chain(data.into_iter().flatten());
                 (lines.chain([Bytes::from("\n")]).collect(), false)
             }
-            Some(Err(problem)) => (
-                vec!["event: problem\ndata: ".into(), problem.to_json().into(), "\n\n".into()],
-                true,
-            ),
+            Some(Err(problem)) => (vec![problem_event(&problem).into()], true),
             None => (vec![":\n\n".into()], false),
         };
         // Each part is an HTTP chunk. Large data stays a part of its own, because many clients share its memory.
@@ -70,10 +73,41 @@ pub fn response(
         let next = (!is_end).then_some((events, phase));
         Some((stream::iter(parts.into_iter().map(Ok::<Bytes, Infallible>)), next))
     });
-    let mut response = Response::new(Body::from_stream(parts.flatten()));
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    stream_response(Body::from_stream(parts.flatten()))
+}
+
+/// Turns a temporary problem into a stream that ends at once. `EventSource` then connects again, but it gives up after
+/// any status other than 200.
+///
+/// # Errors
+/// Other problems. If a limit is reached, only browsers get a stream. They send `Cache-Control: no-cache`.
+pub fn reconnection(problem: Problem, request: &HeaderMap) -> Result<Response<Body>, Problem> {
+    let is_limit =
+        matches!(problem.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
+    let is_browser = request.get(CACHE_CONTROL).is_some_and(|value| value == "no-cache");
+    if !is_accepted(request) || !(problem.kind() == "unavailable" || is_limit && is_browser) {
+        return Err(problem);
+    }
+    let mut event = format!("retry: {RECONNECT_DELAY_MS}\n").into_bytes();
+    // By the standard, an event of a new stream without an id makes the client forget its position.
+    if let Some(id) = request.get("last-event-id") {
+        event.extend([b"id: ", id.as_bytes(), b"\n"].concat());
+    }
+    event.extend(problem_event(&problem));
+    Ok(stream_response(event.into()))
+}
+
+fn problem_event(problem: &Problem) -> Vec<u8> {
+    [b"event: problem\ndata: ", problem.to_json().as_slice(), b"\n\n"].concat()
+}
+
+fn stream_response(body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    response.headers_mut().extend([
+        (CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE)),
+        (CACHE_CONTROL, HeaderValue::from_static("no-store")),
+        NO_BUFFERING,
+    ]);
     response
 }
 

@@ -16,7 +16,9 @@ use stead_api::CallError;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
 use super::{AdminInner, AdminState, extract::AdminResult};
-use crate::{json::ObjectWriter, problem::Problem, server::Phase};
+use crate::{
+    json::ObjectWriter, problem::Problem, server::Phase, server_sent_events::NO_BUFFERING,
+};
 
 /// Events that a client follows.
 pub trait EventSource: Send + 'static {
@@ -41,7 +43,7 @@ pub async fn follow(admin: AdminState, mut source: impl EventSource) -> AdminRes
     let first = source.read(&admin).await.map_err(|error| admin.call_problem(error))?;
     let follower = Follower { admin, source, first: Some(first), _permit: permit };
     let body = Body::from_stream(lines(follower));
-    Ok(([(CONTENT_TYPE, "application/x-ndjson")], body).into_response())
+    Ok(([(CONTENT_TYPE, "application/x-ndjson")], [NO_BUFFERING], body).into_response())
 }
 
 fn lines(

@@ -31,7 +31,7 @@ mod view_queries;
 use std::{future::Future, net::IpAddr, sync::Arc};
 
 use futures::future::BoxFuture;
-use http::{Request, Response};
+use http::{Method, Request, Response};
 use hyper::body::Incoming;
 use stead_api::Service;
 use tokio::sync::{Semaphore, watch};
@@ -41,8 +41,10 @@ pub use self::custom_routes::{RouteError, check_routes};
 use self::{ingress_body::IngressBody, type_table::TypeTableCache};
 use crate::{
     ConnectionCounts, IngressOptions,
+    problem::{Problem, has_trailing_slash},
     request_body::BodyBudget,
     server::{self, Handler, Listener, Phase},
+    server_sent_events,
 };
 
 /// Serves the entity endpoints on a listener.
@@ -75,8 +77,35 @@ fn serve<'a>(
             listener.socket.local_addr().is_ok_and(|address| address.ip().is_loopback());
         let (phase, seen) = watch::channel(Phase::Serving);
         let ingress = async { Arc::new(Ingress::new(service.await, options, seen, is_loopback)) };
-        server::serve_with_startup(listener, &connections, ingress, |_| None, phase, shutdown).await
+        server::serve_with_startup(
+            listener,
+            &connections,
+            ingress,
+            respond_while_starting,
+            phase,
+            shutdown,
+        )
+        .await
     })
+}
+
+/// Keeps the clients of streams from giving up.
+fn respond_while_starting(request: &Request<Incoming>) -> Option<Response<IngressBody>> {
+    let path = request.uri().path();
+    let is_stream =
+        view_queries::query_path(path).is_some() || public_events::type_in_path(path).is_some();
+    is_stream.then(|| reconnection(server::starting(), request).ok()).flatten()
+}
+
+/// See [`server_sent_events::reconnection`].
+fn reconnection(
+    problem: Problem,
+    request: &Request<Incoming>,
+) -> Result<Response<IngressBody>, Problem> {
+    if request.method() != Method::GET {
+        return Err(problem);
+    }
+    Ok(server_sent_events::reconnection(problem, request.headers())?.map(IngressBody::Streamed))
 }
 
 /// The entity endpoints' shared state.
@@ -144,9 +173,13 @@ impl Handler for Ingress {
         }
         let path = request.uri().path();
         let response = if let Some(path) = view_queries::query_path(path) {
-            view_queries::run(&self, &request, path).await
+            view_queries::run(&self, &request, path)
+                .await
+                .or_else(|problem| reconnection(problem, &request))
         } else if let Some(entity_type) = public_events::type_in_path(path) {
-            public_events::follow(&self, &request, entity_type).await
+            public_events::follow(&self, &request, entity_type)
+                .await
+                .or_else(|problem| reconnection(problem, &request))
         } else if path.starts_with(consumer_groups::PREFIX) {
             Box::pin(consumer_groups::handle(&self, request)).await
         } else if path == mcp::PATH {

@@ -30,7 +30,7 @@ use tokio::{
     sync::{Semaphore, mpsc, watch},
 };
 
-pub(crate) use self::startup::serve_with_startup;
+pub(crate) use self::startup::{serve_with_startup, starting};
 use self::{connection_slot::ConnectionSlot, head_budget::HeadBudget, refusal::ConnectionRefuser};
 pub use self::{
     listener::{Listener, listen},

@@ -38,13 +38,13 @@ impl<H: Handler> Handler for StartupHandler<H> {
             return Arc::clone(handler).handle(request, peer).await;
         }
         (self.respond_while_starting)(&request).unwrap_or_else(|| {
-            unavailable().into_response_with(|json| H::Body::from(Bytes::from(json)))
+            starting().into_response_with(|json| H::Body::from(Bytes::from(json)))
         })
     }
 }
 
 /// `503` for all other requests.
-fn unavailable() -> Problem {
+pub(crate) fn starting() -> Problem {
     let detail = "the node is starting and reads its journal; this request recorded nothing";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
         .retry_after_ms(RETRY_AFTER_MS)

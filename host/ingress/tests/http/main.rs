@@ -9,6 +9,7 @@
 mod admin;
 mod arguments;
 mod bodies;
+mod browsers;
 mod connections;
 mod deferred;
 mod deployments;

@@ -80,6 +80,9 @@ async fn clients_that_follow_queries_use_half_of_the_connections() {
     let followers = [follow_quiet(&server).await, follow_quiet(&server).await];
     let follow = async || send(server.address, "GET", "/views/quiet/open", &FOLLOW, b"").await;
     follow().await.problem(503, "too-many-followers");
+    let browser = [FOLLOW[0], ("cache-control", "no-cache")];
+    let stream = send(server.address, "GET", "/views/quiet/open", &browser, b"").await;
+    assert!(stream.status == 200 && stream.text().contains("too-many-followers"), "{stream:?}");
     assert_eq!(get(server.address, "/views/orders/open").await.status, 200);
     drop(followers);
     while send(server.address, "GET", "/views/orders/open", &FOLLOW, b"").await.status != 200 {
