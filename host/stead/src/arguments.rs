@@ -7,6 +7,7 @@ use stead_model::Address;
 
 use crate::{
     error::CliError,
+    output::Screen,
     text_file::{decode, read_all},
 };
 
@@ -15,7 +16,15 @@ const ARGUMENT_BYTES_MAX: u64 = 64 << 20;
 
 /// Parses `TYPE/ID`, for clap.
 pub fn address(text: &str) -> Result<Address, String> {
-    text.parse::<Address>().map_err(|error| format!("{error}; expected TYPE/ID, as in cart/42"))
+    let address: Address =
+        text.parse().map_err(|error| format!("{error}; expected TYPE/ID, as in cart/42"))?;
+    if text.ends_with('/') {
+        Screen::new(false).warning(format_args!(
+            "the id {:?} ends with a slash, so it differs from the id without it",
+            address.id.as_str()
+        ));
+    }
+    Ok(address)
 }
 
 /// The argument of a command or query.

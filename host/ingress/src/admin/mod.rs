@@ -41,7 +41,7 @@ use tower::ServiceExt;
 
 use crate::{
     AdminOptions, ConnectionCounts, monitoring,
-    problem::Problem,
+    problem::{Problem, has_trailing_slash},
     request_body::BodyBudget,
     server::{self, Handler, Listener, Phase},
 };
@@ -158,43 +158,46 @@ fn router(admin: AdminState) -> Router {
         .with_state(admin)
 }
 
-async fn unknown_route() -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, "unknown-route", "nothing is served at this path").with(
-        "known",
-        &[
-            "GET /healthz",
-            "GET /readyz",
-            "GET /metrics",
-            "GET /status",
-            "GET, PUT /cluster",
-            "GET /cluster/counters",
-            "PUT, DELETE /cluster/nodes/{node}/drain",
-            "POST /cluster/recover",
-            "PUT /chaos/blocked-nodes",
-            "POST /backup",
-            "POST /components",
-            "GET /types",
-            "GET, PUT, DELETE /types/{type}",
-            "GET /types/{type}/versions",
-            "POST /types/{type}/rollback",
-            "GET /types/{type}/entities",
-            "GET /entities/{type}/{id}",
-            "GET /entities/{type}/{id}/events",
-            "GET, POST /entities/{type}/{id}/snapshot",
-            "GET /entities/{type}/{id}/timers",
-            "GET /partitions/{partition}/events",
-            "GET /traces/{id}",
-            "GET /dead-letters",
-            "DELETE /entities/{type}/{id}/dead-letters/{letter}",
-            "POST /entities/{type}/{id}/dead-letters/{letter}/retry",
-            "DELETE /entities/{type}/{id}/timers/{name}",
-            "GET /subscriptions",
-            "POST /subscriptions/{type}/{name}/{pause, resume, reset, skip or retry}",
-            "GET /views",
-            "PUT, DELETE /views/{view}",
-            "POST /views/{view}/query",
-        ],
-    )
+async fn unknown_route(uri: http::Uri) -> Problem {
+    let problem =
+        Problem::new(StatusCode::NOT_FOUND, "unknown-route", "nothing is served at this path")
+            .with(
+                "known",
+                &[
+                    "GET /healthz",
+                    "GET /readyz",
+                    "GET /metrics",
+                    "GET /status",
+                    "GET, PUT /cluster",
+                    "GET /cluster/counters",
+                    "PUT, DELETE /cluster/nodes/{node}/drain",
+                    "POST /cluster/recover",
+                    "PUT /chaos/blocked-nodes",
+                    "POST /backup",
+                    "POST /components",
+                    "GET /types",
+                    "GET, PUT, DELETE /types/{type}",
+                    "GET /types/{type}/versions",
+                    "POST /types/{type}/rollback",
+                    "GET /types/{type}/entities",
+                    "GET /entities/{type}/{id}",
+                    "GET /entities/{type}/{id}/events",
+                    "GET, POST /entities/{type}/{id}/snapshot",
+                    "GET /entities/{type}/{id}/timers",
+                    "GET /partitions/{partition}/events",
+                    "GET /traces/{id}",
+                    "GET /dead-letters",
+                    "DELETE /entities/{type}/{id}/dead-letters/{letter}",
+                    "POST /entities/{type}/{id}/dead-letters/{letter}/retry",
+                    "DELETE /entities/{type}/{id}/timers/{name}",
+                    "GET /subscriptions",
+                    "POST /subscriptions/{type}/{name}/{pause, resume, reset, skip or retry}",
+                    "GET /views",
+                    "PUT, DELETE /views/{view}",
+                    "POST /views/{view}/query",
+                ],
+            );
+    if has_trailing_slash(uri.path()) { problem.noting_trailing_slash() } else { problem }
 }
 
 async fn wrong_method(request: AxumRequest) -> Problem {

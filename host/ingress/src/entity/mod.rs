@@ -172,6 +172,7 @@ impl Handler for Ingress {
             return Box::pin(grpc::handle(self, request)).await;
         }
         let path = request.uri().path();
+        let has_trailing_slash = has_trailing_slash(path);
         let response = if let Some(path) = view_queries::query_path(path) {
             view_queries::run(&self, &request, path)
                 .await
@@ -193,6 +194,8 @@ impl Handler for Ingress {
         match response {
             Ok(response) => response,
             Err(problem) => {
+                let problem =
+                    if has_trailing_slash { problem.noting_trailing_slash() } else { problem };
                 let status = problem.status();
                 if status.is_server_error() {
                     tracing::debug!(%status, "a request failed");

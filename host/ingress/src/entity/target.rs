@@ -111,7 +111,7 @@ fn resolve_topic<'a>(
     resolve_standard_route(
         table,
         method,
-        &format!("{name}/{}/{}", key.replace('/', "%2F"), topic::PUBLISH),
+        &format!("{name}/{}/{}", key.trim_end_matches('/').replace('/', "%2F"), topic::PUBLISH),
     )
 }
 

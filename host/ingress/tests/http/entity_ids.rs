@@ -78,3 +78,31 @@ async fn invalid_ids_are_refused() {
     get(server.address, "/carts//top/1").await.problem(404, "unknown-route");
     assert!(service.queries().is_empty());
 }
+
+#[tokio::test]
+async fn trailing_slash_selects_no_other_entity() {
+    let service = FakeService::new();
+    let topic = crate::support::deployed(
+        serde_json::json!({"type": "news"}),
+        stead_model::topic::description(),
+    );
+    service.set_types(vec![crate::support::cart(), topic]);
+    let server = Server::ingress(&service, IngressOptions::default()).await;
+    let send =
+        async |method, path| crate::support::send(server.address, method, path, &[], b"1").await;
+    for path in ["/topics/news/ann/", "/topics/news/a/b/", "/topics/news/ann%2F"] {
+        assert_eq!(send("POST", path).await.status, 200, "{path}");
+    }
+    for (method, path) in [
+        ("POST", "/topics/news/"),
+        ("DELETE", "/carts/7/"),
+        ("POST", "/entities/cart/7/checkout/"),
+        ("GET", "/events/cart/"),
+        ("GET", "/views/orders/open/"),
+    ] {
+        let detail = send(method, path).await.json()["detail"].to_string();
+        assert!(detail.contains("ends with a slash"), "{path}: {detail}");
+    }
+    let addresses: Vec<_> = service.commands().into_iter().map(|command| command.0).collect();
+    assert_eq!(addresses, ["news/ann", "news/a/b", "news/ann/"]);
+}
