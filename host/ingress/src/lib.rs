@@ -18,6 +18,7 @@ mod admin;
 mod allowed_host;
 mod arguments;
 mod bearer_token;
+mod content_encoding;
 mod cors;
 mod entity;
 mod json;

@@ -3,6 +3,7 @@
 use std::{
     fmt::Display,
     future::{Future, poll_fn},
+    io::Read as _,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -12,11 +13,19 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
+use flate2::bufread::MultiGzDecoder;
 use http::{HeaderMap, StatusCode, header::CONTENT_LENGTH};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame};
 
-use crate::{BodyLimits, problem::Problem};
+use crate::{
+    BodyLimits,
+    content_encoding::{self, ContentEncoding},
+    problem::Problem,
+};
+
+/// How much is inflated before the limits are checked and other tasks run.
+const INFLATED_BYTES_PER_STEP: u64 = 64 << 10;
 
 /// The memory that all request bodies of a server share.
 #[derive(Debug)]
@@ -45,11 +54,11 @@ impl BodyBudget {
         Arc::new(Self { limits: limits.clone(), used: AtomicUsize::new(0) })
     }
 
-    /// Reads a body of at most `bytes_max` bytes.
+    /// Reads a body of at most `bytes_max` bytes, before and after inflating it.
     ///
     /// # Errors
     /// `413` if the body is too large, `408` if it is too slow, `503` if the budget is used up,
-    /// `400` if the connection ends before the body does.
+    /// `400` if the connection ends before the body does, `415` for another compression than gzip.
     pub async fn read<B: Body<Data = Bytes, Error: Display> + Unpin>(
         self: &Arc<Self>,
         headers: &HeaderMap,
@@ -59,6 +68,10 @@ impl BodyBudget {
         let mut reservation = Reservation { budget: Arc::clone(self), size: 0 };
         if body.is_end_stream() {
             return Ok(BufferedBody { bytes: Bytes::new(), reservation });
+        }
+        let encoding = ContentEncoding::of(headers);
+        if encoding == ContentEncoding::Unsupported {
+            return Err(content_encoding::unsupported());
         }
         // Refused before the body is read, and before `100 Continue` is sent.
         if let Some(content_length) = headers.get(CONTENT_LENGTH).and_then(|v| v.to_str().ok()) {
@@ -78,7 +91,37 @@ impl BodyBudget {
             reservation.grow(data.len())?;
             chunks = chunks.push(data);
         }
-        Ok(BufferedBody { bytes: chunks.into_bytes(), reservation })
+        let body = BufferedBody { bytes: chunks.into_bytes(), reservation };
+        match encoding == ContentEncoding::Gzip && !body.bytes.is_empty() {
+            // Boxed, because the decoder would enlarge the future of each request.
+            true => Box::pin(self.inflate(&body.bytes, bytes_max)).await,
+            false => Ok(body),
+        }
+    }
+
+    async fn inflate(
+        self: &Arc<Self>,
+        gzip: &[u8],
+        bytes_max: usize,
+    ) -> Result<BufferedBody, Problem> {
+        let mut reservation = Reservation { budget: Arc::clone(self), size: 0 };
+        let (mut decoder, mut inflated) = (MultiGzDecoder::new(gzip), Vec::new());
+        loop {
+            let read = decoder.by_ref().take(INFLATED_BYTES_PER_STEP).read_to_end(&mut inflated);
+            let count = read.map_err(|error| {
+                let detail =
+                    format!("Content-Encoding is gzip, but the body can't be inflated: {error}");
+                Problem::bad_request("malformed-body", detail)
+            })?;
+            if count == 0 {
+                return Ok(BufferedBody { bytes: inflated.into(), reservation });
+            }
+            if inflated.len() > bytes_max {
+                return Err(too_large(bytes_max));
+            }
+            reservation.grow(count)?;
+            tokio::task::yield_now().await;
+        }
     }
 }
 

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use http::{
-    HeaderMap, HeaderName, StatusCode,
-    header::{CONTENT_ENCODING, CONTENT_TYPE},
-};
+use http::{HeaderMap, HeaderName, StatusCode, header::CONTENT_TYPE};
 use stead_model::{RequestId, TraceContext, media_type};
 
 use super::type_entry::OperationEntry;
-use crate::problem::Problem;
+use crate::{
+    content_encoding::{self, ContentEncoding},
+    problem::Problem,
+};
 
 /// The caller's request id for a command.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -57,13 +57,9 @@ pub fn timeout(headers: &HeaderMap, deadline_ms_max: u64) -> Result<Duration, Pr
 
 /// Checks that the body has the content type that the operation takes.
 pub fn check_content(headers: &HeaderMap, operation: &OperationEntry) -> Result<(), Problem> {
-    let encoding = headers.get(CONTENT_ENCODING).map(|value| value.as_bytes());
-    if encoding.is_some_and(|encoding| !encoding.eq_ignore_ascii_case(b"identity")) {
-        return Err(Problem::new(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            "unsupported-content-encoding",
-            "compressed bodies are not supported; send the body without Content-Encoding",
-        ));
+    // An entity may take any bytes, so nothing else would notice an unknown encoding.
+    if ContentEncoding::of(headers) == ContentEncoding::Unknown {
+        return Err(content_encoding::unsupported());
     }
     let Some(value) = headers.get(CONTENT_TYPE) else { return Ok(()) };
     if operation.request_type.is_empty()

@@ -35,7 +35,12 @@ pub fn find_type(ingress: &Ingress, name: &str) -> Result<Arc<TypeEntry>, Proble
 /// Makes a call, and returns the reply with its headers.
 pub async fn call(ingress: &Ingress, call: Call<'_>) -> Result<Response<Bytes>, Problem> {
     let Call { entity_type, id, operation, mut headers, argument } = call;
-    for name in [header::CONTENT_TYPE.as_str(), header::CONTENT_LENGTH.as_str(), "prefer"] {
+    for name in [
+        header::CONTENT_TYPE.as_str(),
+        header::CONTENT_LENGTH.as_str(),
+        header::CONTENT_ENCODING.as_str(),
+        "prefer",
+    ] {
         headers.remove(name);
     }
     let is_query =

@@ -73,7 +73,7 @@ async fn wrong_content_type_gets_415() {
         let problem = response.problem(415, "unsupported-content-type");
         assert_eq!(problem["expected"], "application/json");
     }
-    for coding in ["gzip", "br", "deflate, gzip"] {
+    for coding in ["br", "deflate, gzip", "gzip, gzip", "snappy"] {
         let headers = [("content-type", "application/json"), ("content-encoding", coding)];
         with("add-item", &headers).await.problem(415, "unsupported-content-encoding");
     }
@@ -249,4 +249,32 @@ async fn memory_for_all_bodies_is_limited() {
     assert_eq!(first.await.expect("it ends").status, 200);
     let response = post(at, "/entities/cart/2/add-item", &body).await;
     assert_eq!(response.status, 200, "the memory is free again");
+}
+
+#[tokio::test]
+async fn gzip_body_is_limited_after_inflating() {
+    let gzip = |text: &str| {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        std::io::Write::write_all(&mut encoder, text.as_bytes()).expect("written");
+        encoder.finish().expect("finished")
+    };
+    let (service, mut options) = (FakeService::new(), IngressOptions::default());
+    options.requests.body_bytes_max = 100_000;
+    let server = Server::ingress(&service, options).await;
+    let admin = Server::admin(&service, Default::default()).await;
+    let post = async |at, path: &str, body: &[u8]| {
+        send(at, "POST", path, &[("content-encoding", "GZIP")], body).await
+    };
+    let import = async |body: &[u8]| post(server.address, "/entities/cart/1/import", body).await;
+    let largest = "x".repeat(100_000);
+    assert_eq!(import(&gzip(&largest)).await.text(), largest);
+    assert_eq!(import(&[gzip("a,"), gzip("b")].concat()).await.text(), "a,b");
+    import(&gzip(&format!("{largest}x"))).await.problem(413, "body-too-large");
+    let whole = gzip("a,b");
+    for damaged in [b"a,b".as_slice(), &whole[..whole.len() - 1]] {
+        import(damaged).await.problem(400, "malformed-body");
+    }
+    assert_eq!(service.commands().len(), 2);
+    let rollback = gzip(r#"{"version": 1}"#);
+    assert_eq!(post(admin.address, "/types/cart/rollback", &rollback).await.status, 200);
 }
