@@ -138,7 +138,7 @@ pub enum ManifestError {
     #[error("authentication: {0}")]
     Authentication(&'static str),
     /// A host is not valid.
-    #[error("http-hosts: expected a host such as api.example.com or *.example.com, not {0:?}")]
+    #[error("http-hosts: {}", host_mistake(.0))]
     HttpHost(String),
     /// It has more than [`SUBSCRIPTIONS_MAX`] subscriptions of all kinds.
     #[error(
@@ -294,6 +294,26 @@ fn is_host(text: &str) -> bool {
         && host.bytes().all(is_plain)
 }
 
+/// Says why a text is not a host. Scheme, port and path are not dropped, because they would seem to limit the requests.
+fn host_mistake(text: &str) -> String {
+    let lower_case = text.trim().to_ascii_lowercase();
+    let (scheme, rest) = lower_case.split_once("://").unwrap_or(("", &lower_case));
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let (host, port) = match authority.rsplit_once(':') {
+        Some((host, port)) if port.parse::<u16>().is_ok() => (host, port),
+        _ => (authority, ""),
+    };
+    if !is_host(host) {
+        return format!("expected a host such as api.example.com or *.example.com, not {text:?}");
+    }
+    let parts = [(scheme, "a scheme"), (port, "a port"), (path, "a path")];
+    let surplus: Vec<_> =
+        parts.into_iter().filter(|(part, _)| !part.is_empty()).map(|(_, name)| name).collect();
+    let surplus =
+        if surplus.is_empty() { "capitals or spaces".into() } else { surplus.join(" and ") };
+    format!("{text:?} has {surplus}; write {host:?}, which allows all URLs of that host")
+}
+
 fn check_route(
     route: &Route,
     description: &Description,
@@ -349,6 +369,20 @@ mod tests {
         assert!(["localhost", "*.example.org", "10.0.0.7", "[::1]"].into_iter().all(is_host));
         for text in ["", "*", "https://a.b", "a.b:80", "a/b", "A.b", "a.*.b", "user@a"] {
             assert!(!is_host(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn refused_host_names_its_surplus_part() {
+        for (text, expected) in [
+            ("https://api.example.com", r#"has a scheme; write "api.example.com""#),
+            ("localhost:3000", r#"has a port; write "localhost""#),
+            ("http://[::1]:80/v1", r#"has a scheme and a port and a path; write "[::1]""#),
+            ("*.Example.com", r#"has capitals or spaces; write "*.example.com""#),
+            ("a.*.b", "expected a host such as"),
+        ] {
+            let message = ManifestError::HttpHost(text.into()).to_string();
+            assert!(message.contains(expected), "{message}");
         }
     }
 }
