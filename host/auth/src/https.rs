@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use hyper_rustls::{ConfigBuilderExt as _, HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::connect::HttpConnector;
 use rustls::{
     ClientConfig, RootCertStore,
     crypto::{CryptoProvider, ring},
@@ -21,10 +20,7 @@ pub fn crypto_provider() -> Arc<CryptoProvider> {
 ///
 /// Reading the certificates blocks for some milliseconds. A client that has only `http` URLs avoids that by
 /// `needs_tls = false`.
-pub fn https_connector<R>(
-    mut connector: HttpConnector<R>,
-    needs_tls: bool,
-) -> HttpsConnector<HttpConnector<R>> {
+pub(crate) fn https_connector<C>(connector: C, needs_tls: bool) -> HttpsConnector<C> {
     let builder = || {
         ClientConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
@@ -37,7 +33,6 @@ pub fn https_connector<R>(
         }),
         false => builder().with_root_certificates(RootCertStore::empty()),
     };
-    connector.enforce_http(false);
     HttpsConnectorBuilder::new()
         .with_tls_config(tls.with_no_client_auth())
         .https_or_http()

@@ -7,17 +7,13 @@ use std::{
 };
 
 use http_body_util::{BodyExt as _, Limited};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
 use jsonwebtoken::{
     AlgorithmFamily, DecodingKey,
     jwk::{Jwk, PublicKeyUse},
 };
 use tokio::sync::{Notify, watch};
 
-use crate::https::https_connector;
+use crate::{HttpClient, HttpClientOptions};
 
 /// Older keys are loaded again in the background.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
@@ -120,14 +116,9 @@ async fn read_file(path: &str) -> Result<Vec<u8>, LoadError> {
 }
 
 async fn fetch(url: &str) -> Result<Vec<u8>, LoadError> {
-    let needs_tls = url.starts_with("https:");
-    let connector =
-        tokio::task::spawn_blocking(move || https_connector(HttpConnector::new(), needs_tls))
-            .await?;
-    let response = Client::builder(TokioExecutor::new())
-        .build::<_, String>(connector)
-        .get(url.parse()?)
-        .await?;
+    let options = HttpClientOptions::new(url.starts_with("https:"));
+    let client = tokio::task::spawn_blocking(move || HttpClient::new(options)).await?;
+    let response = client.request(http::Request::get(url).body(String::new())?).await?;
     if !response.status().is_success() {
         return Err(format!("the response has status {}", response.status()).into());
     }

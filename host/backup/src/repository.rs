@@ -27,12 +27,15 @@ pub struct Repository {
     /// A hash of the key that encrypts new objects.
     pub(crate) key_id: Option<u64>,
     transferred_bytes: Cell<u64>,
+    /// What the user should know about the settings.
+    pub warnings: Vec<String>,
 }
 
 impl Repository {
     /// Opens a directory, or `s3://BUCKET/PREFIX`.
     pub fn open(location: &str, key: Option<&Secret>) -> Result<Self, BackupError> {
         let invalid = |reason: &dyn ToString| BackupError::Location(reason.to_string());
+        let mut ignored = Vec::new();
         let store: Box<dyn ObjectStore> = match location.split_once("://") {
             Some(("s3", rest)) => {
                 let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
@@ -43,6 +46,7 @@ impl Repository {
                 {
                     return Err(invalid(&"the bucket's name is invalid"));
                 }
+                ignored = s3::ignored_variables();
                 Box::new(PrefixStore::new(s3::open(bucket)?, prefix))
             }
             Some(_) => return Err(invalid(&"the scheme is unknown")),
@@ -61,6 +65,10 @@ impl Repository {
             cipher: key.map(|key| Cipher::new(key, KeyPurpose::Backup)),
             key_id: key.map(|key| xxh3_64(&key.primary_key(KeyPurpose::Backup))),
             transferred_bytes: Cell::new(0),
+            warnings: ignored
+                .iter()
+                .map(|name| format!("{name} is not supported, and has no effect"))
+                .collect(),
         })
     }
 

@@ -1,17 +1,12 @@
 //! Decides which IP addresses entities can reach.
 
 use std::{
-    error::Error,
-    future::Future,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
-    pin::Pin,
+    io::ErrorKind,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket},
     sync::Arc,
-    task::{Context, Poll},
-    vec,
 };
 
-use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
-use tower::Service;
+use socket2::SockRef;
 
 /// The first 96 bits of the IPv6 addresses that lead to IPv4 addresses (RFC 6052).
 const NAT64_PREFIX: u128 = 0x0064_ff9b << 96;
@@ -21,28 +16,23 @@ const AWS_METADATA: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254
 /// Returns whether an address belongs to a node of the cluster.
 pub type NodeAddresses = Arc<dyn Fn(IpAddr) -> bool + Send + Sync>;
 
-/// A host has only addresses that entities must not reach.
-#[derive(Debug, Clone, Copy, thiserror::Error)]
-#[error("the host's address is that of this machine, its network link or a node of the cluster")]
-pub struct ForbiddenAddress;
-
-/// Resolves names, and drops the forbidden addresses.
+/// Forbids this machine, its network link and the cluster's nodes.
 #[derive(Clone)]
 pub struct AddressFilter {
-    allows_local: bool,
+    allows_loopback: bool,
     nodes: NodeAddresses,
-    resolver: GaiResolver,
 }
 
 impl AddressFilter {
-    pub fn new(allows_local: bool, nodes: NodeAddresses) -> Self {
-        Self { allows_local, nodes, resolver: GaiResolver::new() }
+    pub fn new(allows_loopback: bool, nodes: NodeAddresses) -> Self {
+        Self { allows_loopback, nodes }
     }
 
     /// Whether entities can reach an address.
     pub fn allows(&self, address: IpAddr) -> bool {
         let address = ipv4_if_possible(address);
-        self.allows_local || !(is_local(address) || (self.nodes)(address))
+        self.allows_loopback && address.is_loopback()
+            || !(is_local(address) || (self.nodes)(address))
     }
 }
 
@@ -67,27 +57,26 @@ fn is_local(address: IpAddr) -> bool {
         || address.is_loopback()
         || address.is_unspecified()
         || address.is_multicast()
-        // Only a machine's own addresses can be bound.
-        || UdpSocket::bind((address, 0)).is_ok()
+        || is_own(address)
 }
 
-impl Service<Name> for AddressFilter {
-    type Response = vec::IntoIter<SocketAddr>;
-    type Error = Box<dyn Error + Send + Sync>;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Self::Error>> + Send>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.resolver.poll_ready(context).map_err(Into::into)
+/// Whether an address belongs to this machine. A list of the interfaces would need netlink, which the systemd unit forbids.
+fn is_own(address: IpAddr) -> bool {
+    let Ok(socket) = UdpSocket::bind((address, 0)) else { return false };
+    // Only Linux can bind the addresses of other machines, with `ip_nonlocal_bind`.
+    if !cfg!(target_os = "linux") {
+        return true;
     }
-
-    fn call(&mut self, name: Name) -> Self::Future {
-        let resolved = self.resolver.call(name);
-        let filter = self.clone();
-        Box::pin(async move {
-            let addresses = resolved.await?;
-            let allowed: Vec<_> = addresses.filter(|address| filter.allows(address.ip())).collect();
-            if allowed.is_empty() { Err(ForbiddenAddress.into()) } else { Ok(allowed.into_iter()) }
-        })
+    match address {
+        // This option needs an address of an interface, whatever can be bound.
+        IpAddr::V4(v4) => !SockRef::from(&socket)
+            .set_multicast_if_v4(&v4)
+            .is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable),
+        // An own address is its own source (RFC 6724, rule 1). Choosing the source of a UDP socket sends nothing.
+        IpAddr::V6(_) => UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).map_or(true, |probe| {
+            let source = probe.connect((address, 9)).and_then(|()| probe.local_addr());
+            source.is_ok_and(|source| source.ip() == address)
+        }),
     }
 }
 
@@ -98,8 +87,8 @@ mod tests {
     #[test]
     fn local_addresses_and_nodes_are_forbidden() {
         let node: IpAddr = [10, 0, 0, 7].into();
-        let filter = |allows_local| {
-            AddressFilter::new(allows_local, Arc::new(move |address| address == node))
+        let filter = |allows_loopback| {
+            AddressFilter::new(allows_loopback, Arc::new(move |address| address == node))
         };
         let allows = |text: &str| filter(false).allows(text.parse().expect("an address"));
         for forbidden in [
@@ -122,5 +111,43 @@ mod tests {
         }
         assert!(allows("10.0.0.8") && allows("93.184.215.14") && allows("2606:2800::1"));
         assert!(filter(true).allows([127, 0, 0, 1].into()));
+        assert!(!filter(true).allows([169, 254, 0, 1].into()) && !filter(true).allows(node));
+    }
+
+    /// Runs itself again in a network namespace of its own, where any address can be bound.
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn own_addresses_are_known_with_nonlocal_bind() {
+        const IN_NAMESPACE: &str = "STEAD_TEST_IN_NAMESPACE";
+        if std::env::var_os(IN_NAMESPACE).is_some() {
+            for (text, is_expected) in [
+                ("192.0.2.1", true),
+                ("192.0.2.2", true),
+                ("192.0.2.3", false),
+                ("2001:db8::1", true),
+                ("2001:db8::2", true),
+                ("2001:db8::3", false),
+            ] {
+                let address: IpAddr = text.parse().expect("an address");
+                UdpSocket::bind((address, 0)).expect("any address can be bound");
+                assert_eq!(is_own(address), is_expected, "{text}");
+            }
+            return;
+        }
+        if std::env::var_os("STEAD_NO_NAMESPACES").is_some() {
+            return;
+        }
+        let script = "set -e
+            ip link set lo up; ip link add name v0 type veth peer name v1; ip link set v0 up; ip link set v1 up
+            for last in 1 2; do ip address add 192.0.2.$last/24 dev v0; ip address add 2001:db8::$last/64 dev v0 nodad; done
+            for version in 4 6; do echo 1 > /proc/sys/net/ipv$version/ip_nonlocal_bind; done
+            exec \"$0\" own_addresses_are_known_with_nonlocal_bind";
+        let output = std::process::Command::new("unshare")
+            .args(["--map-root-user", "--net", "sh", "-c", script])
+            .arg(std::env::current_exe().expect("a path"))
+            .env(IN_NAMESPACE, "1")
+            .output()
+            .expect("unshare runs");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
     }
 }

@@ -9,20 +9,16 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{HeaderValue, Request, header};
+use http::{HeaderMap, HeaderValue, Request};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper_rustls::HttpsConnector;
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::{TokioExecutor, TokioTimer},
-};
-use stead_auth::https_connector;
+use stead_auth::{AddressCheck, ForbiddenAddress, HttpClient, HttpClientOptions};
 use stead_model::{HttpRequest, Manifest, MessageResult, Rejection};
 use tokio::sync::Semaphore;
 
 use crate::{
-    address_filter::{AddressFilter, ForbiddenAddress, NodeAddresses},
+    address_filter::{AddressFilter, NodeAddresses},
     circuit_breakers::CircuitBreakers,
+    retry_after::{self, Waits},
     signature::SigningKey,
 };
 
@@ -40,6 +36,8 @@ const IGNORED_BODY_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct EgressOptions {
     /// Whether entities can reach this machine, its network link and the cluster's nodes.
     pub allows_local: bool,
+    /// Whether entities can reach loopback addresses, even if `allows_local` is off.
+    pub allows_loopback: bool,
     /// The directory with the secrets: `HOST/NAME` is the file of a secret for one host.
     pub secrets: Option<PathBuf>,
     /// How long an attempt may take.
@@ -52,6 +50,7 @@ impl Default for EgressOptions {
     fn default() -> Self {
         Self {
             allows_local: false,
+            allows_loopback: false,
             secrets: None,
             timeout: Duration::from_secs(10),
             response_bytes_max: 1 << 20,
@@ -74,14 +73,14 @@ pub enum AttemptError {
 #[derive(Clone)]
 pub struct Egress(Arc<Inner>);
 
-type HttpClient = Client<HttpsConnector<HttpConnector<AddressFilter>>, Full<Bytes>>;
-
 struct Inner {
     options: EgressOptions,
-    filter: AddressFilter,
+    /// `None` if all addresses are allowed.
+    filter: Option<AddressCheck>,
     /// Created with the first request, because it reads the system's certificates.
-    client: OnceLock<HttpClient>,
+    client: OnceLock<HttpClient<Full<Bytes>>>,
     breakers: CircuitBreakers,
+    waits: Waits,
     in_progress: Semaphore,
 }
 
@@ -93,6 +92,8 @@ enum Failure {
     OfService(String),
     /// The request failed, but others to the same service may succeed.
     OfRequest(String),
+    /// The service has named the time for the next attempt.
+    RetryAfter(String, Duration),
 }
 
 impl Egress {
@@ -101,11 +102,14 @@ impl Egress {
     pub fn new(options: EgressOptions, nodes: NodeAddresses) -> Self {
         let requests_max =
             (RESPONSES_BYTES_MAX / options.response_bytes_max.max(1)).clamp(1, 1_024);
+        let filter = AddressFilter::new(options.allows_loopback, nodes);
+        let filter: AddressCheck = Arc::new(move |address| filter.allows(address));
         Self(Arc::new(Inner {
-            filter: AddressFilter::new(options.allows_local, nodes),
+            filter: (!options.allows_local).then_some(filter),
             options,
             client: OnceLock::new(),
             breakers: CircuitBreakers::default(),
+            waits: Waits::default(),
             in_progress: Semaphore::new(requests_max),
         }))
     }
@@ -119,15 +123,20 @@ impl Egress {
         request: &HttpRequest,
         manifest: &Manifest,
     ) -> Result<MessageResult, AttemptError> {
-        let Inner { options, filter, breakers, in_progress, .. } = &*self.0;
+        let Inner { options, filter, breakers, waits, in_progress, .. } = &*self.0;
         let (host, authority) = (request.host(), request.authority());
         if !manifest.allows_host(host) {
             let reason = format!("{host} is not in `http-hosts` of the type's entity.toml");
             return Ok(Err(refusal("host-not-allowed", reason)));
         }
-        let literal = host.trim_matches(['[', ']']).parse::<IpAddr>();
-        if literal.is_ok_and(|address| !filter.allows(address)) {
+        if literal_address(host)
+            .zip(filter.as_ref())
+            .is_some_and(|(address, allows)| !allows(address))
+        {
             return Ok(Err(refusal("address-not-allowed", ForbiddenAddress.to_string())));
+        }
+        if let Some(reason) = waits.reason(&manifest.entity_type, &request.url, Instant::now()) {
+            return Err(AttemptError::Failed(reason));
         }
         let Ok(_permit) = in_progress.try_acquire() else { return Err(AttemptError::Busy) };
         if !breakers.try_pass(&authority, Instant::now()) {
@@ -146,6 +155,10 @@ impl Egress {
             Err(Failure::OfService(reason) | Failure::OfRequest(reason)) => {
                 Err(AttemptError::Failed(reason))
             }
+            Err(Failure::RetryAfter(reason, delay)) => {
+                waits.start(&manifest.entity_type, &request.url, Instant::now() + delay, &reason);
+                Err(AttemptError::Failed(reason))
+            }
         }
     }
 
@@ -157,10 +170,12 @@ impl Egress {
         let response = client.request(sent).await.map_err(|error| connection_failure(&error))?;
         let (parts, body) = response.into_parts();
         let status = parts.status.as_u16();
+        let repeated =
+            |failure: fn(String) -> Failure| Err(status_failure(status, &parts.headers, failure));
         match status {
             // The body isn't reported: it could contain a secret.
-            408 | 425 | 500 => return Err(Failure::OfRequest(format!("status {status}"))),
-            429 | 502 | 503 | 504 => return Err(Failure::OfService(format!("status {status}"))),
+            408 | 425 | 500 => return repeated(Failure::OfRequest),
+            429 | 502 | 503 | 504 => return repeated(Failure::OfService),
             400 | 410 | 413 | 422 if request.requires_success => {
                 let (code, message) = ("request-refused".into(), format!("status {status}"));
                 return Err(Failure::Final(Rejection {
@@ -177,7 +192,7 @@ impl Egress {
                 return Ok(HttpRequest::encode_reply(status, &parts.headers, b""));
             }
             _ if request.requires_success && !parts.status.is_success() => {
-                return Err(Failure::OfRequest(format!("status {status}")));
+                return repeated(Failure::OfRequest);
             }
             _ => {}
         }
@@ -207,9 +222,10 @@ impl Egress {
         *sent.uri_mut() = request.url.clone();
         *sent.headers_mut() = request.headers.clone();
         let headers = sent.headers_mut();
-        headers.entry(header::USER_AGENT).or_insert(HeaderValue::from_static("stead"));
         let is_encrypted = request.url.scheme_str() == Some("https");
-        if !request.secret_headers.is_empty() && !is_encrypted && !options.allows_local {
+        let may_be_plain =
+            options.allows_local || options.allows_loopback && is_loopback(request.host());
+        if !request.secret_headers.is_empty() && !is_encrypted && !may_be_plain {
             let reason = "secrets are sent over https only, unless egress.allow-local is set";
             return Err(Failure::Final(refusal("secret-not-encrypted", reason.into())));
         }
@@ -246,15 +262,34 @@ impl Egress {
     }
 }
 
-fn new_client(filter: AddressFilter, timeout: Duration) -> HttpClient {
-    let mut connector = HttpConnector::new_with_resolver(filter);
-
-    connector.set_nodelay(true);
+fn new_client(address_check: Option<AddressCheck>, timeout: Duration) -> HttpClient<Full<Bytes>> {
     // Leaves time for another address of the host.
-    connector.set_connect_timeout(Some(timeout / 2));
-    Client::builder(TokioExecutor::new())
-        .pool_timer(TokioTimer::new())
-        .build(https_connector(connector, true))
+    let connect_timeout = timeout / 2;
+    HttpClient::new(HttpClientOptions {
+        connect_timeout,
+        address_check,
+        ..HttpClientOptions::new(true)
+    })
+}
+
+fn literal_address(host: &str) -> Option<IpAddr> {
+    host.trim_matches(['[', ']']).parse().ok()
+}
+
+fn is_loopback(host: &str) -> bool {
+    literal_address(host)
+        .map_or(host.eq_ignore_ascii_case("localhost"), |address| address.is_loopback())
+}
+
+/// The failure for a status after which the request is repeated.
+fn status_failure(status: u16, headers: &HeaderMap, otherwise: fn(String) -> Failure) -> Failure {
+    match retry_after::delay(headers, SystemTime::now()).filter(|delay| !delay.is_zero()) {
+        Some(delay) => {
+            let reason = format!("status {status}, with Retry-After of {} s", delay.as_secs());
+            Failure::RetryAfter(reason, delay)
+        }
+        None => otherwise(format!("status {status}")),
+    }
 }
 
 fn unusable_secret(name: &str, reason: &str) -> Failure {

@@ -12,6 +12,7 @@
 mod address_filter;
 mod circuit_breakers;
 mod egress;
+mod retry_after;
 mod signature;
 
 pub use address_filter::NodeAddresses;

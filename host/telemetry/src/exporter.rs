@@ -7,12 +7,8 @@ use std::{
 };
 
 use http::{Request, Uri, header::CONTENT_TYPE};
-use hyper_rustls::HttpsConnector;
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
 use serde_json::{Value, json};
+use stead_auth::{HttpClient, HttpClientOptions};
 use stead_model::NodeId;
 use tokio::{
     sync::{mpsc, oneshot},
@@ -80,11 +76,7 @@ async fn run(
     mut queued: mpsc::Receiver<Span>,
     mut stopped: oneshot::Receiver<()>,
 ) {
-    let connector = stead_auth::https_connector(
-        HttpConnector::new(),
-        options.url.scheme_str() == Some("https"),
-    );
-    let client = Client::builder(TokioExecutor::new()).build(connector);
+    let client = HttpClient::new(HttpClientOptions::new(options.url.scheme_str() == Some("https")));
     let (mut is_last, mut next_warning) = (false, Instant::now());
     while !is_last {
         is_last = timeout(BATCH_INTERVAL, &mut stopped).await.is_ok();
@@ -101,7 +93,7 @@ async fn run(
 }
 
 async fn send(
-    client: &Client<HttpsConnector<HttpConnector>, String>,
+    client: &HttpClient<String>,
     options: &ExporterOptions,
     spans: &[Span],
 ) -> Result<(), Box<dyn Error + Send + Sync>> {

@@ -6,12 +6,9 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
-use hyper_rustls::HttpsConnector;
-use hyper_util::{
-    client::legacy::{self, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use hyper_util::client::legacy;
 use serde::de::DeserializeOwned;
+use stead_auth::{HttpClient, HttpClientOptions};
 
 use super::{Problem, line_stream::LineStream, upload::Upload};
 use crate::{
@@ -21,7 +18,6 @@ use crate::{
     output::Progress,
 };
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bounds the memory for one response.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// Bounds the memory for one error response.
@@ -133,7 +129,7 @@ impl SendError {
 /// A client of a node's ingress or admin API, with a connection pool.
 #[derive(Clone)]
 pub struct Client {
-    http: legacy::Client<HttpsConnector<HttpConnector>, Upload>,
+    http: HttpClient<Upload>,
     token: Option<Token>,
     url: NodeUrl,
     timeout: Duration,
@@ -144,11 +140,7 @@ pub struct Client {
 impl Client {
     /// Creates a client. `setting` names the flag and variable that set the URL.
     pub fn new(url: NodeUrl, timeout: Duration, setting: &'static str) -> Self {
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        let http = legacy::Client::builder(TokioExecutor::new())
-            .build(stead_auth::https_connector(connector, url.has_tls()));
+        let http = HttpClient::new(HttpClientOptions::new(url.has_tls()));
         Self { http, token: None, url, timeout, setting }
     }
 

@@ -61,9 +61,11 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         config::load(&ConfigSources::from_process(args.client.config.clone(), Vec::new()))?;
     let repository =
         &Repository::open(&args.to, BackupSection::from_settings(&loaded.settings).key.as_ref())?;
+    let session = args.client.open()?;
+    repository.warnings.iter().for_each(|warning| session.screen.warning(warning));
     let writer = BackupWriter::open(repository, args.full).await?;
     let mut backup = Backup {
-        session: args.client.open()?,
+        session,
         repository,
         writer,
         keep: args.keep,

@@ -46,6 +46,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     }
     let repository =
         Repository::open(&args.from, BackupSection::from_settings(&settings).key.as_ref())?;
+    repository.warnings.iter().for_each(|warning| screen.warning(warning));
     if args.list {
         let times: Vec<_> =
             RestorePoint::list(&repository).await?.into_iter().map(format_timestamp).collect();

@@ -236,6 +236,9 @@ section! {
     EgressSection in "egress" {
         /// Whether entities can reach this machine, its network link and the cluster's nodes.
         allow_local: bool = "false";
+        /// Whether entities can reach loopback addresses, which include this node's admin API. `stead dev`
+        /// enables it.
+        allow_loopback: bool = "false";
         /// The directory with the secrets for headers. The file `HOST/NAME` has the secret that
         /// entities can send to this host under this name. Empty for none.
         secrets: String = "";

@@ -102,6 +102,7 @@ pub fn egress(config: &NodeConfig) -> EgressOptions {
     let section = &config.egress;
     EgressOptions {
         allows_local: section.allow_local,
+        allows_loopback: section.allow_loopback,
         secrets: (!section.secrets.is_empty()).then(|| section.secrets.as_str().into()),
         timeout: section.timeout,
         response_bytes_max: section.response_size_max.as_usize(),

@@ -209,3 +209,23 @@ fn call_fails_after_the_timeout() {
 fn endless_body() -> impl futures::Stream<Item = Result<Vec<u8>, std::io::Error>> {
     futures::stream::pending()
 }
+
+#[test]
+fn proxy_of_the_environment_is_used_except_for_loopback() {
+    let [node, proxy] = [(); 2].map(|()| FakeNode::new([FakeResponse::body(204, "".into())]));
+    for ingress in [node.url(), "http://stead.invalid".into()] {
+        let mut command = node.command(&["call", "cart/1", "clear"]);
+        command.env("STEAD_INGRESS", ingress).env("HTTP_PROXY", proxy.url());
+        assert!(command.output().expect("started").status.success());
+    }
+    assert_eq!(node.request_lines(), ["POST /entities/cart/1/clear"]);
+    assert_eq!(proxy.request_lines(), ["POST http://stead.invalid/entities/cart/1/clear"]);
+}
+
+#[test]
+fn id_with_a_trailing_slash_gets_a_warning() {
+    let node = FakeNode::new([FakeResponse::body(204, "".into())]);
+    let output = node.run(&["call", "cart/1/", "clear"]);
+    assert!(output.stderr.contains("the id \"1/\" ends with a slash"), "{}", output.stderr);
+    assert_eq!(node.request_lines(), ["POST /entities/cart/1%2F/clear"]);
+}

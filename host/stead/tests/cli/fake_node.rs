@@ -121,10 +121,15 @@ impl FakeNode {
         self.requests().into_iter().map(|request| request.line).collect()
     }
 
+    /// The URL of the server.
+    pub fn url(&self) -> String {
+        format!("http://{}", self.address)
+    }
+
     /// A `stead` command that calls this node.
     pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = stead(arguments);
-        let url = format!("http://{}", self.address);
+        let url = self.url();
         command.env("STEAD_ADMIN", &url).env("STEAD_INGRESS", &url);
         command
     }

@@ -7,4 +7,5 @@ mod deploy;
 mod fake_node;
 mod follow;
 mod help_and_config;
+mod object_storage;
 mod sdk;

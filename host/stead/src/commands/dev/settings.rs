@@ -45,6 +45,9 @@ pub fn node_config(
     if loaded.settings.is_default("ingress", "allowed_hosts") {
         config.ingress.allowed_hosts = LOOPBACK_HOSTS.into();
     }
+    config.egress.allow_loopback |= ["allow_local", "allow_loopback"]
+        .iter()
+        .all(|name| loaded.settings.is_default("egress", name));
     if let Some(port) = args.port {
         config.ingress.listen.set_port(port);
         config.admin.listen.set_port(port + 1);
