@@ -76,6 +76,7 @@ impl RestoredJournal {
     ///
     /// The old cluster continued after the backup, and the ids of its messages and feed positions contain terms. So
     /// the terms increase by the seconds since 1970, which serve as the id of the new incarnation.
+    /// [`Term::follows_restore`] relies on that.
     pub fn finish(self, now: TimestampMs) -> Result<(), JournalError> {
         let node = self.journal.node_id();
         let members = encode_membership(&Membership::new_with_defaults(vec![[node].into()], []));

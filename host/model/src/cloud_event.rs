@@ -5,7 +5,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use crate::{Address, Event, SequenceNumber, TimestampMs, format_timestamp};
+use crate::{Address, Event, SequenceNumber, Term, TimestampMs, format_timestamp};
 
 /// What is encoded in the id of an entity. Signatures use dots as separators.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'~');
@@ -40,10 +40,17 @@ struct CloudEvent<'a> {
 
 impl RecordedEvent {
     /// Identifies the event in the cluster. Has visible ASCII characters only.
+    ///
+    /// `term` is that of the event's log entry. A restored cluster reuses the sequence numbers of lost events, but not
+    /// their terms.
     #[must_use]
-    pub fn id(&self) -> String {
+    pub fn id(&self, term: Term) -> String {
         let Address { entity_type, id } = &self.from;
-        format!("{entity_type}/{}/{}", utf8_percent_encode(id.as_str(), ENCODED), self.sequence)
+        let (id, sequence) = (utf8_percent_encode(id.as_str(), ENCODED), self.sequence);
+        match term.follows_restore() {
+            true => format!("{entity_type}/{id}/{sequence}/{term}"),
+            false => format!("{entity_type}/{id}/{sequence}"),
+        }
     }
 
     /// The JSON of the CloudEvent, in one line.
@@ -87,7 +94,7 @@ mod tests {
     #[test]
     fn event_has_the_required_attributes() {
         let event = recorded(b"{\n\"total\": 98765432109876543210}");
-        assert_eq!(event.id(), "order/7%20%C3%BC/3");
+        assert_eq!(event.id(Term(9)), "order/7%20%C3%BC/3");
         assert_eq!(
             event.to_cloud_event().get(),
             "{\"specversion\":\"1.0\",\"id\":\"3\",\"source\":\"/entities/order/7%20%C3%BC\",\

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::{
     ConsumerGroup, Effect, EntityType, EventNames, GroupEvent, KeyError, RecordedEvent,
-    Subscription, SubscriptionControl, SubscriptionId, TimestampMs, Webhook,
+    Subscription, SubscriptionControl, SubscriptionId, Term, TimestampMs, Webhook,
 };
 
 /// A deployed subscription of any kind.
@@ -73,13 +73,14 @@ impl DeployedSubscription {
     }
 
     /// The effect that sends an event, under the name that the manifest lists. `None` if the subscription doesn't ask
-    /// for the event.
+    /// for the event. The event was recorded in `term`.
     ///
     /// # Errors
     /// If the event names no receiver.
     pub fn effect(
         &self,
         event: &RecordedEvent,
+        term: Term,
         names: &EventNames,
     ) -> Result<Option<Effect>, KeyError> {
         let name = names.resolve(&event.event.name, |name| self.includes(name));
@@ -90,7 +91,7 @@ impl DeployedSubscription {
         }
         match &self.destination {
             Destination::Entities(subscription) => subscription.message(&self.id, &named),
-            Destination::Webhook(webhook) => Ok(Some(webhook.request(&named))),
+            Destination::Webhook(webhook) => Ok(Some(webhook.request(&named, term))),
             Destination::ConsumerGroup(_) => Ok(Some(GroupEvent::effect(&self.id, &named))),
         }
     }

@@ -56,6 +56,14 @@ number! {
     TypeVersion(u32)
 }
 
+impl Term {
+    /// Whether the term follows a restore. A restore adds the seconds since 1970, which no number of elections reaches.
+    #[must_use]
+    pub fn follows_restore(self) -> bool {
+        self.0 >= 1_000_000_000
+    }
+}
+
 impl SequenceNumber {
     /// Returns the next number.
     ///

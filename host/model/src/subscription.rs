@@ -238,7 +238,7 @@ mod tests {
             destination: Destination::Entities(subscription),
             control: Default::default(),
         };
-        subscription.effect(&event, &crate::EventNames::default()).ok()?
+        subscription.effect(&event, crate::Term(1), &crate::EventNames::default()).ok()?
     }
 
     fn message(key: Option<&str>, event: &str, body: &str) -> Option<Message> {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::{
-    Description, Effect, HttpRequest, RecordedEvent, TimestampMs,
+    Description, Effect, HttpRequest, RecordedEvent, Term, TimestampMs,
     subscription::{check_events, check_name},
     timestamp,
 };
@@ -67,19 +67,19 @@ impl Webhook {
         url.host().map(str::to_ascii_lowercase)
     }
 
-    /// The request that sends an event.
-    pub(crate) fn request(&self, event: &RecordedEvent) -> Effect {
-        self.effect(Some(event))
+    /// The request that sends an event, which was recorded in `term`.
+    pub(crate) fn request(&self, event: &RecordedEvent, term: Term) -> Effect {
+        self.effect(Some((event, term)))
     }
 
-    fn effect(&self, event: Option<&RecordedEvent>) -> Effect {
+    fn effect(&self, event: Option<(&RecordedEvent, Term)>) -> Effect {
         let mut headers = BTreeMap::from([("content-type", "application/cloudevents+json".into())]);
-        headers.extend(event.map(|event| ("idempotency-key", event.id())));
+        headers.extend(event.map(|(event, term)| ("idempotency-key", event.id(term))));
         let request = WebhookRequest {
             method: "POST",
             url: &self.url,
             headers,
-            body: event.map(RecordedEvent::to_cloud_event),
+            body: event.map(|(event, _)| event.to_cloud_event()),
             sign_with: self.secret.as_deref(),
             requires_success: true,
         };
@@ -106,7 +106,7 @@ mod tests {
             at: TimestampMs(0),
             event: Event { name: "placed".into(), body: b"{}".to_vec() },
         };
-        let effect = webhook("https://a.example/hook", "placed").request(&event);
+        let effect = webhook("https://a.example/hook", "placed").request(&event, Term(1));
         let request = HttpRequest::parse(&effect.body).expect("a request");
         assert_eq!((request.method.as_str(), request.host()), ("POST", "a.example"));
         assert_eq!(request.headers["idempotency-key"], "order/7/3");

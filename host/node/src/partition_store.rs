@@ -132,10 +132,10 @@ impl EngineStore for PartitionStore {
             let StoredEvent { sequence, at, name, body, cause, version, .. } = event.event;
             let CausingCommand { request_id, cause } =
                 cause.ok_or_else(|| fault("an event has no cause"))?;
-            let from = event.address;
+            let (from, term) = (event.address, event.position.entry.term);
             let trace = cause.effect_trace(&from, &request_id);
             let recorded = RecordedEvent { from, sequence, at, event: Event { name, body } };
-            Ok(FeedEvent { recorded, version, trace })
+            Ok(FeedEvent { recorded, version, term, trace })
         });
         let events = events.collect::<Result<_, _>>()?;
         Ok(FeedPage { events, position: page.position, is_last: page.is_last })

@@ -66,7 +66,7 @@ fn unsent_since(
             let event = Event { name, body };
             let event = RecordedEvent { from: stored.address, sequence, at, event };
             // Some events are skipped, such as those without a valid key.
-            subscription.effect(&event, names).ok()?.map(|_| at)
+            subscription.effect(&event, stored.position.entry.term, names).ok()?.map(|_| at)
         });
         if unsent.is_some() || page.is_last {
             return Ok(unsent);

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use stead_model::{
     EntityType, EntryId, Event, FeedPosition, Item, Lifecycle, LogIndex, RecordedEvent,
-    SequenceNumber, TimestampMs,
+    SequenceNumber, TimestampMs, TraceContext, TypeVersion,
 };
 
 use crate::{BatchNumber, FeedEvent, FeedPage};
@@ -31,7 +31,7 @@ pub struct FeedCache {
 struct UncommittedEvents {
     batch: BatchNumber,
     /// Each event has its number among all events of the batch, starting at 1.
-    events: Vec<(u32, FeedEvent)>,
+    events: Vec<(u32, RecordedEvent, TypeVersion, TraceContext)>,
 }
 
 impl FeedCache {
@@ -53,8 +53,7 @@ impl FeedCache {
                 if !is_purged && is_subscribed(&outcome.address.entity_type, event) {
                     let (from, sequence) = (outcome.address.clone(), SequenceNumber(sequence));
                     let recorded = RecordedEvent { from, sequence, at, event: event.clone() };
-                    let (version, trace) = (outcome.version, outcome.effect_trace());
-                    events.push((number, FeedEvent { recorded, version, trace }));
+                    events.push((number, recorded, outcome.version, outcome.effect_trace()));
                 }
             }
         }
@@ -78,7 +77,8 @@ impl FeedCache {
             self.evict_through(LogIndex(entry.index.get() - 1));
         }
         self.committed_through = entry.index;
-        for (number, event) in committed.events {
+        for (number, recorded, version, trace) in committed.events {
+            let event = FeedEvent { recorded, version, term: entry.term, trace };
             self.bytes += memory_bytes(&event);
             self.events.push_back((FeedPosition { entry, number }, event));
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stead_model::{
     Address, Effect, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent,
-    RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, TimerId,
+    RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, Term, TimerId,
     TimerPosition, TimerSchedule, TimestampMs, TraceContext, TypeVersion,
 };
 
@@ -98,6 +98,8 @@ pub struct FeedEvent {
     pub recorded: RecordedEvent,
     /// The version of the type that recorded the event.
     pub version: TypeVersion,
+    /// The term of the event's log entry.
+    pub term: Term,
     /// The trace context of what the event causes.
     pub trace: TraceContext,
 }

@@ -205,7 +205,7 @@ impl Subscriptions {
             }
             let caused = page.events.iter().filter_map(|event| {
                 let effect =
-                    subscription.effect(&event.recorded, names).unwrap_or_else(|error| {
+                    subscription.effect(&event.recorded, event.term, names).unwrap_or_else(|error| {
                         self.problems.push(skipped(subscription, event, &error));
                         None
                     })?;

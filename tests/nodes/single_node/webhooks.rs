@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
-use stead_tests::{cli::stead, recorder};
+use stead_tests::{cli::stead, node::Node, recorder};
 
 use super::{
     fixture::{FEW_PARTITIONS, Fixture},
@@ -93,4 +93,46 @@ async fn service_gets_every_event_although_it_and_the_node_fail() {
     node.wait_until("the moved service has all events", has_moved).await;
     let listed = stead(&node, &["subscriptions"]).await.stdout;
     assert!(listed.contains("recorder/shipping") && listed.contains(&url("/refuse")), "{listed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restored_node_reuses_only_the_keys_of_restored_events() {
+    let (service, fixture) = (TestService::start().await, Fixture::new());
+    let settings = [FEW_PARTITIONS, ("STEAD_EGRESS_ALLOW_LOOPBACK", "true")];
+    let [manifest, backup, data] =
+        ["topic.toml", "backup", "new"].map(|name| fixture.path().join(name).display().to_string());
+    let webhook =
+        format!("[webhooks.hook]\nurl = 'http://{}/ok'\nevents = ['published']", service.address);
+    std::fs::write(&manifest, webhook).expect("written");
+    let keys = |serial: &str| -> Vec<_> {
+        let requests = service.requests("/ok").into_iter();
+        let requests = requests.filter(|request| request.json()["data"]["serial"] == serial);
+        requests.map(|request| request.header("idempotency-key")).collect()
+    };
+    let publish = async |node: &Node, serial: &str| {
+        assert!(node.post("/topics/news/a", &json!({"serial": serial})).await.status.is_success());
+        node.wait_until(serial, async || !keys(serial).is_empty()).await;
+    };
+    let mut node = fixture.start(&settings).await;
+    assert_eq!(stead(&node, &["deploy", "--topic", "news", "--manifest", &manifest]).await.exit, 0);
+    publish(&node, "kept").await;
+    assert_eq!(stead(&node, &["backup", &backup]).await.exit, 0);
+    publish(&node, "lost").await;
+    node.kill();
+    assert_eq!(
+        stead(&node, &["restore", &backup, "--data", &data, "--set", "node.partitions=4"])
+            .await
+            .exit,
+        0
+    );
+
+    let node = Node::start(data.as_ref(), &settings).await;
+    publish(&node, "new").await;
+    // Now the events are read from the store.
+    assert_eq!(stead(&node, &["subscriptions", "reset", "news/hook"]).await.exit, 0);
+    node.wait_until("the events are sent again", async || keys("new").len() > 1).await;
+    assert!(keys("kept").iter().all(|key| key == "news/a/1"), "{:?}", keys("kept"));
+    assert_eq!(keys("lost"), ["news/a/2"]);
+    let new = keys("new");
+    assert!(new[0].starts_with("news/a/2/") && new[0] == new[1], "{new:?}");
 }
