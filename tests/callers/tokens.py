@@ -69,6 +69,8 @@ for refused in [
     token("HS256", KEYS["EdDSA"].public_key().public_bytes_raw(), "EdDSA"),
     token(exp=int(time.time()) - 60), token(nbf=int(time.time()) + 600), token(iss="https://other.example"), token(aud="other"),
     token(sub=""), token(sub="ada\0x"), *(token(**{name: None}) for name in ["iss", "aud", "sub", "exp"]),
+    token(aud=7), token(aud=[]), token(aud=None, client_id="shop"), token(aud=None, client_id="other", token_use="access"),
+    token(aud="other", client_id="shop", token_use="access"),
 ]:
     for response in [send(INSPECT, refused, {}), send(f"{URL}/entities/probe/1/state", refused)]:
         assert response.status == 401 and response.headers["www-authenticate"], refused
@@ -100,6 +102,7 @@ for url, body in [(RICHEST, None), (f"{URL}/events/account", None), (f"{URL}/con
     statuses = [send(url, bearer, body).status for bearer in [None, token(scope="stead:reader"), token(scope="a stead:read")]]
     assert statuses == [401, 403, 200], (url, statuses)
 assert send(RICHEST, token(scp=["a", "stead:read"])).status == 200
+assert [send(RICHEST, token(roles=[role])).status for role in ["stead:read", "not stead:read"]] == [200, 403]
 assert send(f"{URL}/accounts/1").status == 401
 send(f"{ADMIN}/types/account", method="DELETE")
 assert send(RICHEST).status == 404

@@ -106,9 +106,10 @@ impl CallerTokens {
             .filter(|header| header.crit.is_none())
             .ok_or(TokenError::Malformed)?;
         let mut validation = Validation::new(header.alg);
-        validation.set_required_spec_claims(&["iss", "aud", "sub", "exp"]);
+        validation.set_required_spec_claims(&["iss", "sub", "exp"]);
         validation.set_issuer(&[&self.settings.issuer]);
-        validation.set_audience(&[&self.settings.audience]);
+        // `caller` checks the audience.
+        validation.validate_aud = false;
         (validation.validate_nbf, validation.leeway) = (true, CLOCK_SKEW_S);
         let keys = keys.keys().ok_or(TokenError::KeysUnavailable)?;
         let candidates = keys
@@ -118,6 +119,9 @@ impl CallerTokens {
     }
 
     fn caller(&self, claims: Map<String, Value>) -> Result<VerifiedCaller, TokenError> {
+        if !is_for_audience(&claims, &self.settings.audience) {
+            return Err(TokenError::Claim("aud".into()));
+        }
         let subject = claims.get("sub").and_then(Value::as_str).unwrap_or_default().to_owned();
         // An entity in C would see only the part before a null character.
         if subject.is_empty() || subject.contains(char::is_control) {
@@ -145,12 +149,31 @@ impl VerifiedCaller {
     }
 }
 
-/// Providers differ in the name of the claim, and in whether it is an array.
+/// The access tokens of Amazon Cognito have no `aud`. They name their app client, and `audience` lists the clients.
+fn is_for_audience(claims: &Map<String, Value>, audience: &str) -> bool {
+    if claims.contains_key("aud") {
+        return texts(claims, "aud").any(|named| named == audience);
+    }
+    texts(claims, "token_use").eq(["access"])
+        && texts(claims, "client_id")
+            .any(|client| audience.split_whitespace().any(|id| id == client))
+}
+
+/// Providers differ in the name of the claim. Entra ID gives services `roles` in place of scopes.
 fn scopes(claims: &Map<String, Value>) -> impl Iterator<Item = &str> {
-    let claims = ["scope", "scp"].into_iter().filter_map(|name| claims.get(name));
-    let values = claims
-        .flat_map(|claim| claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice));
-    values.filter_map(Value::as_str).flat_map(str::split_whitespace)
+    let scopes = texts(claims, "scope").chain(texts(claims, "scp"));
+    scopes.flat_map(str::split_whitespace).chain(texts(claims, "roles"))
+}
+
+/// The values of a claim that is a text, or an array of texts.
+fn texts<'a>(
+    claims: &'a Map<String, Value>,
+    name: &str,
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    let values = claims.get(name).into_iter();
+    values
+        .flat_map(|claim| claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice))
+        .filter_map(Value::as_str)
 }
 
 fn hash(text: &str) -> u128 {
