@@ -59,6 +59,9 @@ pub struct VersionInfo {
     pub deployed_at: TimestampMs,
     /// Whether this is the current version.
     pub current: bool,
+    /// Whether the version's manifest demands tokens of callers.
+    #[serde(default)]
+    pub has_authentication: bool,
 }
 
 /// An uploaded component.

@@ -95,6 +95,7 @@ impl Deployments {
             component: version.component,
             deployed_at: version.deployed_at,
             current: metadata.current == Some(version.version),
+            has_authentication: version.manifest.authentication.is_some(),
         });
         Ok(infos.collect())
     }

@@ -39,3 +39,23 @@ async fn subscriber_gets_each_publication_once_after_a_crash() {
     assert_eq!(stead(&node, &["undeploy", "recorder"]).await.exit, 0);
     assert_ne!(stead(&node, &["deploy", "--topic", "recorder"]).await.exit, 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn topic_loses_its_authentication_only_by_force() {
+    let fixture = Fixture::new();
+    let node = fixture.start(&[FEW_PARTITIONS]).await;
+    let path = fixture.path().join("topic.toml");
+    let deploy = async |manifest: &str, flags: &[&str]| {
+        std::fs::write(&path, manifest).expect("written");
+        let arguments =
+            ["deploy", "--topic", "orders", "--manifest", path.to_str().expect("a text")];
+        stead(&node, &[&arguments, flags].concat()).await.exit
+    };
+    assert_eq!(deploy("[authentication]\nissuer = 'a'\naudience = 'b'\njwks = '/c'", &[]).await, 0);
+    let versions = node.admin_get_json("/types/orders/versions").await;
+    assert_eq!(versions["versions"][0]["has-authentication"], true);
+    assert_eq!(deploy("", &[]).await, 10);
+    problem(&node.post("/topics/orders", &json!({})).await, 401, "missing-token");
+    assert_eq!(deploy("", &["--force"]).await, 0);
+    assert!(node.post("/topics/orders", &json!({})).await.status.is_success());
+}

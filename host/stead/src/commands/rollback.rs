@@ -7,10 +7,10 @@ use stead_model::{EntityType, TypeVersion};
 
 use crate::{
     client::{Request, type_path},
-    client_flags::{ClientFlags, Session},
+    client_flags::ClientFlags,
     error::CliError,
     exit_code::ExitCode,
-    project::print_warnings,
+    project::{fetch_versions, print_warnings},
 };
 
 /// Return to an earlier version of an entity type.
@@ -22,22 +22,33 @@ pub struct Args {
     /// Version to return to [default: the one before the current version]
     #[arg(long, value_name = "VERSION")]
     to: Option<u32>,
+    /// Roll back although the version has no authentication
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     pub client: ClientFlags,
-}
-
-#[derive(serde::Deserialize)]
-struct Versions {
-    versions: Vec<VersionInfo>,
 }
 
 /// Rolls the type back.
 pub async fn run(args: &Args) -> Result<(), CliError> {
     let session = args.client.open()?;
+    let versions = fetch_versions(&session.admin, &args.entity_type).await?;
     let version = match args.to {
         Some(version) => TypeVersion(version),
-        None => previous_version(&session, &args.entity_type).await?,
+        None => previous_version(&versions, &args.entity_type)?,
     };
+    if drops_authentication(&versions, version) {
+        let change = format!(
+            "version {version} has no authentication, so anyone could call {}",
+            args.entity_type
+        );
+        if !args.force {
+            return Err(CliError::new(ExitCode::Incompatible, change)
+                .hint("to keep authentication, deploy that version's component with the present manifest")
+                .hint("nothing was changed; --force rolls back anyway"));
+        }
+        session.screen.warning(change);
+    }
     let action = format!("rolling {} back to version {version}", args.entity_type);
     let path = format!("{}/rollback", type_path(&args.entity_type));
     let request = Request::new(Method::POST, path).json(&json!({"version": version}));
@@ -55,12 +66,15 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     ))
 }
 
-async fn previous_version(session: &Session, name: &EntityType) -> Result<TypeVersion, CliError> {
-    let action = format!("listing the versions of {name}");
-    let path = format!("{}/versions", type_path(name));
-    let Versions { versions } =
-        session.admin.send(&action, Request::get(path)).await?.json(&action)?;
-    newest_before_current(&versions).ok_or_else(|| {
+/// If the type is undeployed, its newest version counts as the current version.
+fn drops_authentication(versions: &[VersionInfo], target: TypeVersion) -> bool {
+    let current = versions.iter().max_by_key(|version| (version.current, version.version));
+    current.is_some_and(|current| current.has_authentication)
+        && versions.iter().any(|version| version.version == target && !version.has_authentication)
+}
+
+fn previous_version(versions: &[VersionInfo], name: &EntityType) -> Result<TypeVersion, CliError> {
+    newest_before_current(versions).ok_or_else(|| {
         CliError::new(ExitCode::NotFound, format!("{name} has no version before the current one"))
             .hint(format!("`stead ls {name} --versions` lists all versions"))
     })
@@ -84,6 +98,7 @@ mod tests {
             component: ComponentHash([0; 32]),
             deployed_at: TimestampMs(0),
             current,
+            has_authentication: false,
         };
         let versions = [version(3, false), version(1, false), version(2, true)];
         assert_eq!(newest_before_current(&versions), Some(TypeVersion(1)));

@@ -13,8 +13,9 @@ use stead_schemas::{
     compatibility::{ReadableEvents, find_caller_conflicts},
 };
 
+use super::fetch_versions;
 use crate::{
-    client::{Client, Request, type_path},
+    client::{Client, Request},
     error::CliError,
     exit_code::ExitCode,
     output::{Screen, count_bar, escape_controls},
@@ -54,9 +55,17 @@ pub async fn breaking_changes(
 ) -> Result<Vec<String>, CliError> {
     let readable = ReadableEvents::new(new.description);
     let Some(DeployedType { manifest, description, .. }) = deployed else {
-        let versions = Request::get(format!("{}/versions", type_path(&new.manifest.entity_type)));
-        return match admin.send(ACTION, versions).await {
-            Ok(_) => unreadable_events(admin, new.name(), &readable, &[], screen).await,
+        return match fetch_versions(admin, &new.manifest.entity_type).await {
+            Ok(versions) => {
+                let was_protected = versions.last().is_some_and(|last| last.has_authentication);
+                if was_protected && new.manifest.authentication.is_none() {
+                    screen.warning(format_args!(
+                        "{} had authentication before it was undeployed; now anyone can call it",
+                        new.name()
+                    ));
+                }
+                unreadable_events(admin, new.name(), &readable, &[], screen).await
+            }
             Err(error) if error.exit_code == ExitCode::NotFound => Ok(Vec::new()),
             Err(error) => Err(error),
         };

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use http::{HeaderValue, Method};
 use serde_json::{Value, json};
-use stead_api::{ComponentInfo, DeployedType};
-use stead_model::{Manifest, topic};
-use stead_schemas::Interface;
+use stead_api::{ComponentInfo, DeployedType, VersionInfo};
+use stead_model::{EntityType, Manifest, topic};
+use stead_schemas::{Interface, compatibility::find_caller_conflicts};
 
 use super::{Component, compatibility::breaking_changes};
 use crate::{
@@ -71,9 +71,13 @@ pub async fn deploy(
     let new = Interface { manifest, description: &uploaded.description };
     // The node never replaces a topic by an entity type or the reverse, and gives a better reason.
     let is_topic = component.bytes == topic::COMPONENT;
-    let changes = match is_topic || previous.as_ref().is_some_and(DeployedType::is_topic) {
-        true => Ok(Vec::new()),
-        false => breaking_changes(admin, previous.as_ref(), new, screen).await,
+    let changes = match &previous {
+        Some(previous) if previous.is_topic() != is_topic => Ok(Vec::new()),
+        Some(DeployedType { manifest, description, .. }) if is_topic => {
+            Ok(find_caller_conflicts(Interface { manifest, description }, new))
+        }
+        None if is_topic => Ok(Vec::new()),
+        _ => breaking_changes(admin, previous.as_ref(), new, screen).await,
     };
     let breaking_changes = match changes {
         Err(error) if force => vec![error.message],
@@ -132,6 +136,20 @@ pub async fn fetch_deployed_type(
         Err(error) if error.exit_code == ExitCode::NotFound => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// Fetches the kept versions of a type, which may be undeployed.
+pub async fn fetch_versions(
+    admin: &Client,
+    name: &EntityType,
+) -> Result<Vec<VersionInfo>, CliError> {
+    #[derive(serde::Deserialize)]
+    struct Versions {
+        versions: Vec<VersionInfo>,
+    }
+    let action = format!("listing the versions of {name}");
+    let request = Request::get(format!("{}/versions", type_path(name)));
+    Ok(admin.send(&action, request).await?.json::<Versions>(&action)?.versions)
 }
 
 async fn upload(

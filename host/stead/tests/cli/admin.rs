@@ -216,6 +216,26 @@ fn rollback_returns_to_the_previous_version() {
 }
 
 #[test]
+fn rollback_drops_authentication_only_by_force() {
+    let version = |number: u32, current: bool| json!({"version": number, "component": "00".repeat(32), "deployed-at": 0, "current": current, "has-authentication": number == 2});
+    let versions = |is_deployed| {
+        FakeResponse::json(200, &json!({"versions": [version(1, false), version(2, is_deployed)]}))
+    };
+    let rolled_back = FakeResponse::json(200, &deployed(&"00".repeat(32)));
+    let node = FakeNode::new([versions(true), versions(false), versions(true), rolled_back]);
+    for arguments in [&["rollback", "cart"][..], &["rollback", "cart", "--to", "1"]] {
+        let output = node.run(arguments);
+        assert_eq!(output.exit_code, 10, "{}", output.stderr);
+        assert!(output.stderr.contains("version 1 has no authentication"), "{}", output.stderr);
+    }
+    assert_eq!(node.request_lines(), ["GET /types/cart/versions"; 2]);
+    let output = node.run(&["rollback", "cart", "--force"]);
+    assert_eq!(output.exit_code, 0, "{}", output.stderr);
+    assert!(output.stderr.contains("anyone could call cart"), "{}", output.stderr);
+    assert_eq!(node.requests()[3].json(), json!({"version": 1}));
+}
+
+#[test]
 fn undeploy_deletes_the_type() {
     let node = FakeNode::new([FakeResponse::body(204, "".into())]);
     assert_eq!(node.run(&["undeploy", "cart", "--json"]).json(), json!({"undeployed": "cart"}));

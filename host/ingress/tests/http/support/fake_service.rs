@@ -632,6 +632,7 @@ impl Service for FakeService {
 
 fn version(number: u32) -> VersionInfo {
     VersionInfo {
+        has_authentication: false,
         version: TypeVersion(number),
         component: ComponentHash([7; 32]),
         deployed_at: TimestampMs(1),
