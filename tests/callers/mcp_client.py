@@ -15,6 +15,8 @@ async def main():
     async with Client(URL) as client:
         tools = {tool.name: tool for tool in (await client.list_tools()).tools}
         assert {name.split("_")[0] for name in tools} == {"open-cart", "probe"}, tools.keys()
+        assert client.protocol_version == "2026-07-28"
+        assert tools["open-cart_add-item"].input_schema["properties"]["argument"]["type"] == "object"
         assert tools["open-cart_contents"].annotations.read_only_hint
 
         arguments = {"id": "7", "argument": {"sku": "tea", "unit_price": 350}, "idempotency_key": "once"}

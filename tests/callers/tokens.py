@@ -77,7 +77,10 @@ for refused in [
 tools = json.load(send(f"{URL}/mcp", None, {"id": 1, "method": "tools/list"}))["result"]["tools"]
 (tool,) = [tool["name"] for tool in tools if tool["name"].endswith("inspect")]
 call = {"id": 1, "method": "tools/call", "params": {"name": tool, "arguments": {"id": "1"}}}
-assert [json.load(send(f"{URL}/mcp", bearer, call))["result"]["isError"] for bearer in [None, token()]] == [True, False]
+assert [send(f"{URL}/mcp", bearer, call).status for bearer in [None, token(exp=1)]] == [401, 401]
+assert json.load(send(f"{URL}/mcp", token(), call))["result"]["isError"] is False
+# An access token of Cognito names its client in place of an audience.
+assert send(INSPECT, token(aud=None, client_id="shop", token_use="access"), {}).status == 200
 
 # A deferred command has its caller, and only that caller gets the result.
 result = URL + send(INSPECT, token(), {}, prefer="respond-async").headers["location"]

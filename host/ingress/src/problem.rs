@@ -100,6 +100,13 @@ impl Problem {
         self.headers.push((name, value));
     }
 
+    /// Replaces a header.
+    #[must_use]
+    pub fn replacing_header(mut self, name: HeaderName, value: HeaderValue) -> Self {
+        self.headers.retain(|(set, _)| *set != name);
+        self.with_header(name, value)
+    }
+
     /// Adds the request id, as a member and a header.
     #[must_use]
     pub fn with_request_id(self, id: &str) -> Self {

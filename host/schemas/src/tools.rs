@@ -19,6 +19,16 @@ pub fn list(interface: Interface<'_>) -> impl Iterator<Item = Value> {
     })
 }
 
+/// Repeats the target beside a reference. Common clients don't resolve references, and then send an object as a string.
+fn with_target(reference: Value, definitions: &Definitions) -> Value {
+    let mut schema = reference.clone();
+    definitions.inline(&mut schema);
+    if let (Value::Object(members), Value::Object(reference)) = (&mut schema, reference) {
+        members.extend(reference);
+    }
+    schema
+}
+
 fn input_schema(interface: Interface<'_>, endpoint: Endpoint<'_>) -> Value {
     let text = |description: &str| json!({"type": "string", "description": description});
     let (mut definitions, argument) = (Definitions::new("#/$defs/"), endpoint.argument());
@@ -27,7 +37,9 @@ fn input_schema(interface: Interface<'_>, endpoint: Endpoint<'_>) -> Value {
     let schema = match &argument {
         Content::Empty => None,
         Content::Json(_) => {
-            Some(definitions.add("argument", endpoint.operation.request_schema.as_deref()))
+            let reference =
+                definitions.add("argument", endpoint.operation.request_schema.as_deref());
+            Some(with_target(reference, &definitions))
         }
         Content::Bytes(media_type) => {
             Some(text(&format!("The argument ({media_type}), in base64.")))

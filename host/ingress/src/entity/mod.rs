@@ -75,8 +75,10 @@ fn serve<'a>(
         let connections = options.connections.clone();
         let is_loopback =
             listener.socket.local_addr().is_ok_and(|address| address.ip().is_loopback());
+        let has_tls = listener.certificate.is_some();
         let (phase, seen) = watch::channel(Phase::Serving);
-        let ingress = async { Arc::new(Ingress::new(service.await, options, seen, is_loopback)) };
+        let ingress =
+            async { Arc::new(Ingress::new(service.await, options, seen, is_loopback, has_tls)) };
         server::serve_with_startup(
             listener,
             &connections,
@@ -128,6 +130,7 @@ struct Ingress {
     consumers: Semaphore,
     /// Whether all clients are on this machine.
     is_loopback: bool,
+    has_tls: bool,
 }
 
 impl Ingress {
@@ -136,6 +139,7 @@ impl Ingress {
         options: IngressOptions,
         phase: watch::Receiver<Phase>,
         is_loopback: bool,
+        has_tls: bool,
     ) -> Self {
         let (type_table, body_budget) = (Default::default(), BodyBudget::new(&options.bodies));
         let followers = Arc::new(Semaphore::new(options.connections.connections_max / 2));
@@ -156,6 +160,7 @@ impl Ingress {
             feed_reads: Arc::new(Semaphore::new(public_events::FEED_READS_MAX)),
             event_followers,
             is_loopback,
+            has_tls,
         }
     }
 }
@@ -183,8 +188,10 @@ impl Handler for Ingress {
                 .or_else(|problem| reconnection(problem, &request))
         } else if path.starts_with(consumer_groups::PREFIX) {
             Box::pin(consumer_groups::handle(&self, request)).await
-        } else if path == mcp::PATH {
+        } else if path.trim_end_matches('/') == mcp::PATH {
             Box::pin(mcp::handle(&self, request)).await
+        } else if let Some(metadata) = mcp::resource_metadata(&self, &request) {
+            Ok(metadata)
         } else if openapi::serves(path) {
             openapi::handle(&self, request.method(), path)
         } else {

@@ -21,6 +21,7 @@ mod feeds;
 mod http2;
 mod idle_connections;
 mod malformed_requests;
+mod mcp;
 mod open_files;
 mod request_heads;
 mod shutdown;

@@ -1,13 +1,22 @@
 //! `POST /mcp`: commands and queries as tools of the Model Context Protocol, over Streamable HTTP without sessions.
 
+mod authorization;
+mod json_rpc;
+mod version;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, request::Parts};
 use hyper::body::Incoming;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 use stead_schemas::tools;
 
+pub use self::authorization::resource_metadata;
+use self::{
+    json_rpc::{ErrorCode, Message, Parameters, RpcError},
+    version::Era,
+};
 use super::{
     Ingress,
     headers::IDEMPOTENCY_KEY,
@@ -21,28 +30,20 @@ use crate::problem::Problem;
 
 /// The path of the endpoint.
 pub const PATH: &str = "/mcp";
-/// The supported versions of the protocol, newest first.
-const VERSIONS: [&str; 2] = ["2025-11-25", "2025-06-18"];
+/// How long clients may cache the list of tools, which a deployment can change at any time.
+const CACHE_LIFETIME_MS: u64 = 5_000;
 
-/// The error codes of JSON-RPC.
-const METHOD_NOT_FOUND: i32 = -32_601;
-const INVALID_PARAMS: i32 = -32_602;
-
-/// A request of JSON-RPC, or a notification if it has no id.
-#[derive(Deserialize)]
-struct Message {
-    id: Option<Value>,
-    method: String,
-    params: Option<Parameters>,
+/// Why a request has no result.
+enum Failure {
+    Rpc(RpcError),
+    /// A problem that the client must handle, and not the model.
+    Http(Problem),
 }
 
-/// The parameters of all supported methods.
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Parameters {
-    protocol_version: String,
-    name: String,
-    arguments: Option<Box<RawValue>>,
+impl From<RpcError> for Failure {
+    fn from(error: RpcError) -> Self {
+        Self::Rpc(error)
+    }
 }
 
 #[derive(Deserialize)]
@@ -68,54 +69,88 @@ pub async fn handle(
         .body_budget
         .read(&head.headers, body, ingress.options.requests.body_bytes_max)
         .await?;
-    let Message { id, method, params } =
-        serde_json::from_slice(&body.bytes).map_err(Problem::unparsable_body)?;
-    let Some(id) = id else {
+    let message = Message::parse(&body.bytes)?;
+    let Some(id) = &message.id else {
         let mut accepted = Response::new(Bytes::new().into());
         *accepted.status_mut() = StatusCode::ACCEPTED;
         return Ok(accepted);
     };
+    let era = match version::check(&message, &head.headers) {
+        Ok(era) => era,
+        Err(error) => return Ok(error.response(id, StatusCode::BAD_REQUEST)),
+    };
     let table = request::reload_types(ingress, &ingress.type_table.get(ingress.service.types()))?;
-    let response =
-        match dispatch(ingress, &table, &method, params.unwrap_or_default(), head.headers).await {
-            Ok(result) => json!({"jsonrpc": "2.0", "id": id, "result": result}),
-            Err((code, message)) => {
-                json!({"jsonrpc": "2.0", "id": id, "error": {"code": code, "message": message}})
-            }
-        };
-    Ok(IngressBody::response("application/json", response.to_string()))
+    match dispatch(ingress, &table, era, &message, &head).await {
+        Ok(result) => Ok(json_rpc::result_response(id, era.complete(result))),
+        Err(Failure::Rpc(error))
+            if era == Era::Stateless && error.code == ErrorCode::MethodNotFound =>
+        {
+            Ok(error.response(id, StatusCode::NOT_FOUND))
+        }
+        Err(Failure::Rpc(error)) => Ok(error.response(id, StatusCode::OK)),
+        Err(Failure::Http(problem)) => Err(problem),
+    }
+}
+
+fn offered(table: &TypeTable) -> impl Iterator<Item = &TypeEntry> {
+    table.entries().filter(|entry| entry.deployed.manifest.mcp)
 }
 
 async fn dispatch(
     ingress: &Ingress,
     table: &TypeTable,
-    method: &str,
-    parameters: Parameters,
-    headers: HeaderMap,
-) -> Result<Value, (i32, &'static str)> {
-    let mut offered = table.entries().filter(|entry| entry.deployed.manifest.mcp);
-    match method {
-        "initialize" => Ok(json!({
-            "protocolVersion": VERSIONS.into_iter().find(|version| *version == parameters.protocol_version).unwrap_or(VERSIONS[0]),
+    era: Era,
+    message: &Message,
+    head: &Parts,
+) -> Result<Value, Failure> {
+    let parameters = &message.parameters;
+    match (message.method.as_str(), era) {
+        ("initialize", Era::Handshake) => Ok(json!({
+            "protocolVersion": version::negotiate(&parameters.protocol_version),
             "capabilities": {"tools": {}},
-            "serverInfo": {"name": "stead", "version": env!("CARGO_PKG_VERSION")},
+            "serverInfo": version::server_info(),
         })),
-        "ping" => Ok(json!({})),
-        "tools/list" => Ok(
-            json!({"tools": offered.flat_map(|entry| tools::list(entry.interface())).collect::<Value>()}),
-        ),
-        "tools/call" => {
-            let unknown = (INVALID_PARAMS, "there is no such tool");
+        ("ping", Era::Handshake) => Ok(json!({})),
+        ("server/discover", Era::Stateless) => Ok(json!({
+            "supportedVersions": version::VERSIONS,
+            "capabilities": {"tools": {}},
+            "ttlMs": CACHE_LIFETIME_MS,
+            "cacheScope": "public",
+        })),
+        ("tools/list", _) => {
+            let tools: Value =
+                offered(table).flat_map(|entry| tools::list(entry.interface())).collect();
+            Ok(json!({"tools": tools, "ttlMs": CACHE_LIFETIME_MS, "cacheScope": "public"}))
+        }
+        ("tools/call", _) => {
+            let unknown = || RpcError::new(ErrorCode::InvalidParams, "there is no such tool");
             let (entity_type, operation) =
-                parameters.name.split_once(tools::SEPARATOR).ok_or(unknown)?;
-            let entry =
-                offered.find(|entry| entry.entity_type.as_str() == entity_type).ok_or(unknown)?;
-            let operation = entry.operation(operation).ok_or(unknown)?;
+                parameters.name.split_once(tools::SEPARATOR).ok_or_else(unknown)?;
+            let entry = offered(table).find(|entry| entry.entity_type.as_str() == entity_type);
+            let entry = entry.ok_or_else(unknown)?;
+            let operation = entry.operation(operation).ok_or_else(unknown)?;
+            authorization::authenticate(ingress, table, entry, head)
+                .await
+                .map_err(Failure::Http)?;
             let input = parameters.arguments.as_deref().map_or("{}", RawValue::get);
+            let headers = with_trace(head.headers.clone(), parameters);
             Ok(tool_result(call_tool(ingress, entry, operation, input, headers).await))
         }
-        _ => Err((METHOD_NOT_FOUND, "this server has only tools")),
+        _ => Err(RpcError::new(ErrorCode::MethodNotFound, "this server has only tools").into()),
     }
+}
+
+/// A trace in the message replaces a trace in the headers.
+fn with_trace(mut headers: HeaderMap, parameters: &Parameters) -> HeaderMap {
+    let value = |name| HeaderValue::from_str(parameters.meta(name)?.as_str()?).ok();
+    if let Some(traceparent) = value("traceparent") {
+        headers.insert("traceparent", traceparent);
+        headers.remove("tracestate");
+        if let Some(state) = value("tracestate") {
+            headers.insert("tracestate", state);
+        }
+    }
+    headers
 }
 
 async fn call_tool(
