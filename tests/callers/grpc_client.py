@@ -36,6 +36,9 @@ assert call("c_account", "Deposit", id="1", argument={"amount": 10**12}).reply.a
 assert call("probe", "EchoBytes", id="1", argument=b"\xff" * 100_000).reply == b"\xff" * 100_000
 assert call("probe", "Echo", id="1", argument={"ratio": 0.5, "flag": False, "items": [1]}).reply.items == [1]
 
+assert call("health", "Check").status == call("health", "Check", service="stead.cart.Cart").status == 1
+assert failure(call, "health", "Check", service="stead.none.None") == ("NOT_FOUND", "unknown-service")
+
 zero = {"sku": "tea", "unit_price": 1, "quantity": 0}
 assert failure(call, "cart", "AddItem", id="1", argument=zero) == ("FAILED_PRECONDITION", "quantity-out-of-range")
 assert failure(call, "cart", "AddItem", id="1") == ("INVALID_ARGUMENT", "malformed-body")

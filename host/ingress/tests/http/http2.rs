@@ -12,7 +12,7 @@ use tokio::{net::TcpStream, task::JoinHandle};
 
 use crate::support::{FakeService, Server};
 
-async fn connect(address: SocketAddr) -> (SendRequest<Full<Bytes>>, JoinHandle<()>) {
+pub async fn connect(address: SocketAddr) -> (SendRequest<Full<Bytes>>, JoinHandle<()>) {
     let stream = TcpStream::connect(address).await.expect("a connection");
     let (sender, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream))

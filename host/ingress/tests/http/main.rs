@@ -18,6 +18,7 @@ mod entity_ids;
 mod events;
 mod failures;
 mod feeds;
+mod grpc_health;
 mod http2;
 mod idle_connections;
 mod malformed_requests;

@@ -119,7 +119,7 @@ fn has_distinct_numbers(object: &Object) -> bool {
         == object.fields.len()
 }
 
-fn scalar(of: Type) -> FieldDescriptorProto {
+pub(super) fn scalar(of: Type) -> FieldDescriptorProto {
     FieldDescriptorProto {
         r#type: Some(of.into()),
         label: Some(Label::Optional.into()),
@@ -131,6 +131,6 @@ fn message(full_name: String) -> FieldDescriptorProto {
     FieldDescriptorProto { type_name: Some(full_name), ..scalar(Type::Message) }
 }
 
-fn named(name: &str, number: u32, field: FieldDescriptorProto) -> FieldDescriptorProto {
+pub(super) fn named(name: &str, number: u32, field: FieldDescriptorProto) -> FieldDescriptorProto {
     FieldDescriptorProto { name: Some(name.into()), number: i32::try_from(number).ok(), ..field }
 }

@@ -4,6 +4,7 @@
 //! field `reply`. The number of a field is a hash of its name, so it is the same in every version and language.
 
 mod descriptor;
+pub mod health;
 mod json;
 
 use std::collections::BTreeMap;

@@ -29,6 +29,14 @@ pub fn split_message(bytes: &[u8]) -> Result<Option<Split<'_>>, Problem> {
     }
 }
 
+/// The message in the body of a call that isn't a stream.
+pub fn single_message(body: &[u8]) -> Result<&[u8], Problem> {
+    match split_message(body)? {
+        Some((message, [])) => Ok(message),
+        _ => Err(malformed("a call has exactly one message")),
+    }
+}
+
 /// The problem of a malformed message.
 pub fn malformed(reason: impl Display) -> Problem {
     Problem::bad_request("malformed-body", format!("the request is malformed: {reason}"))

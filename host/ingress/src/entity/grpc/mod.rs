@@ -1,6 +1,7 @@
 //! Commands and queries over gRPC. `stead_schemas::protobuf` defines the services.
 
 mod framing;
+mod health;
 mod reflection;
 mod status;
 
@@ -37,6 +38,11 @@ pub async fn handle(ingress: Arc<Ingress>, request: Request<Incoming>) -> Respon
             reflection::serve(ingress, request.into_body()),
         );
     }
+    if let Some(method) = health::HealthMethod::at(request.uri().path()) {
+        return health::call(ingress, method, request)
+            .await
+            .unwrap_or_else(framing::error_response);
+    }
     match call(&ingress, request).await {
         Ok((headers, message)) => framing::response(headers, stream::iter([Ok(message)])),
         Err(problem) => framing::error_response(problem),
@@ -70,9 +76,7 @@ async fn call(
     let service = entity_type.grpc_service()?;
     let method =
         service.methods.get(method).filter(|_| service.name == service_name).ok_or_else(unknown)?;
-    let Some((message, [])) = framing::split_message(&body.bytes)? else {
-        return Err(framing::malformed("a call has exactly one message"));
-    };
+    let message = framing::single_message(&body.bytes)?;
     let (id, argument) = method.decode_request(message).map_err(|error| match error {
         ConversionError::TooLarge => {
             Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", error.to_string())

@@ -7,7 +7,7 @@ use http::StatusCode;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use prost::Message;
-use stead_schemas::protobuf;
+use stead_schemas::protobuf::{self, health};
 
 use super::{framing, status};
 use crate::{
@@ -111,7 +111,9 @@ fn respond(ingress: &Ingress, original_request: Vec<u8>) -> Result<Vec<u8>, Prob
         let services = table
             .type_names
             .iter()
-            .map(|name| ServiceResponse { name: protobuf::service_name(name) }.encode_to_vec());
+            .map(|name| protobuf::service_name(name))
+            .chain([health::SERVICE.into()])
+            .map(|name| ServiceResponse { name }.encode_to_vec());
         response.services = Some(MessageList { encoded: services.collect() });
     } else {
         match files(
@@ -134,6 +136,9 @@ fn respond(ingress: &Ingress, original_request: Vec<u8>) -> Result<Vec<u8>, Prob
 fn files(ingress: &Ingress, name: &str) -> Result<Vec<Vec<u8>>, Problem> {
     if name == protobuf::STRUCT_FILE || name.starts_with("google.protobuf.") {
         return Ok(vec![protobuf::struct_file()]);
+    }
+    if name == health::FILE || name.starts_with(health::PACKAGE) {
+        return Ok(vec![health::file()]);
     }
     let unknown =
         || Problem::new(StatusCode::NOT_FOUND, "unknown-symbol", "there is no such file or symbol");
