@@ -162,6 +162,7 @@ impl<G: ActorGuests> Core<G> {
         let metadata = MetadataLeader::new(Arc::clone(&leaders), count, rpc.clone());
         let log = MetadataLog::new(consensus.clone(), count, clock.clone());
         let current_level = MetadataFold::new(log.clone(), consensus.clone(), count, |_: &_| {});
+        rpc.set_level(current_level.subscribe());
         let reports =
             ReportCollector::new(rpc.clone(), liveness.clone(), current_level.subscribe());
         let blocked = removed.clone();

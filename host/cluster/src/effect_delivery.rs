@@ -117,6 +117,7 @@ impl EffectDelivery {
             return Err(SendError::Other(format!("the type of {from} was undeployed")));
         };
         let mut request = request.clone();
+        stead_telemetry::trace_state::propagate(&mut request.headers);
         if let Some(id) = webhook {
             // The type may have been deployed again since the event was read.
             match deployed.manifest.webhooks.get(id.name()) {

@@ -15,7 +15,7 @@ impl FormatLevel {
     /// Nodes report their machines and handovers, and send each other copies of views. The metadata records which
     /// nodes have departed.
     pub const HANDOVER: Self = Self(3);
-    /// Views are stored with the second rules, and nodes report the problems of subscriptions.
+    /// Views are stored with the second rules. Nodes report the problems of subscriptions, and pass `tracestate` on.
     pub const READERS: Self = Self(4);
     /// The highest level that this program supports.
     pub const LATEST: Self = Self::READERS;

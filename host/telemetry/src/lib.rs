@@ -8,6 +8,7 @@ mod command_span;
 mod exporter;
 mod request_span;
 mod span;
+pub mod trace_state;
 
 pub use command_span::{CommandSpan, execute};
 pub use exporter::{Exporter, ExporterOptions};

@@ -20,4 +20,5 @@ mod rolling_restart;
 mod scaling;
 mod subscriptions;
 mod timers;
+mod trace_state;
 mod views;

@@ -26,7 +26,7 @@ mod samples;
 mod senders;
 mod small_machines;
 mod subscriptions;
-mod test_service;
+pub mod test_service;
 mod timers;
 mod topics;
 mod traces;

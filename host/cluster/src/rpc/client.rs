@@ -9,8 +9,9 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use stead_model::NodeId;
-use tokio::time::Instant;
+use stead_model::{FormatLevel, NodeId};
+use stead_telemetry::trace_state;
+use tokio::{sync::watch, time::Instant};
 
 use super::messages::{Request, Response, decode_response, encode_request};
 
@@ -77,6 +78,8 @@ struct Inner {
     transport: Arc<dyn RpcTransport>,
     /// Weak, because parts of the handler own clones of this client.
     local: OnceLock<Weak<dyn RequestHandler>>,
+    /// The cluster's level.
+    level: OnceLock<watch::Receiver<FormatLevel>>,
 }
 
 impl RpcClient {
@@ -88,12 +91,36 @@ impl RpcClient {
     /// Creates the client of the node `own_id`.
     #[must_use]
     pub fn new(own_id: NodeId, transport: Arc<dyn RpcTransport>) -> Self {
-        Self(Arc::new(Inner { own_id, transport, local: OnceLock::new() }))
+        Self(Arc::new(Inner { own_id, transport, local: OnceLock::new(), level: OnceLock::new() }))
     }
 
     /// Sets the handler of calls to this node.
     pub(crate) fn set_local(&self, handler: Weak<dyn RequestHandler>) {
         assert!(self.0.local.set(handler).is_ok(), "the local handler is set once");
+    }
+
+    /// Sets where the client learns the cluster's level.
+    pub(crate) fn set_level(&self, level: watch::Receiver<FormatLevel>) {
+        assert!(self.0.level.set(level).is_ok(), "the level is set once");
+    }
+
+    /// Encodes a request for another node. Commands take the states of their traces along.
+    fn encode(&self, request: &Request, timeout: Duration) -> Bytes {
+        let commands = match request {
+            Request::Command(command) => std::slice::from_ref(command),
+            Request::PipelinedMessages(commands) => commands,
+            _ => &[],
+        };
+        let traces = commands.iter().filter_map(|command| Some(command.trace?.trace_id));
+        let states: Vec<_> =
+            traces.filter_map(|trace| Some((trace, trace_state::find(trace)?))).collect();
+        let request = encode_request(request, timeout);
+        let is_supported =
+            || self.0.level.get().is_some_and(|level| *level.borrow() >= FormatLevel::READERS);
+        match !states.is_empty() && is_supported() {
+            true => encode_request(&Request::WithTraceStates { states, request }, timeout),
+            false => request,
+        }
     }
 
     /// Calls a node. `extract` takes the result out of the expected kind of response; see
@@ -114,7 +141,7 @@ impl RpcClient {
             handler.ok_or_else(stopping)?.handle(to, request, deadline).await
         } else {
             let left = deadline.saturating_duration_since(Instant::now());
-            let request = encode_request(&request, left.saturating_sub(RESPONSE_MARGIN));
+            let request = self.encode(&request, left.saturating_sub(RESPONSE_MARGIN));
             let response = self.0.transport.call(to, request, deadline).await?;
             decode_response(&response).map_err(RpcError::outcome_unknown)?
         };

@@ -137,6 +137,8 @@ pub enum Request {
     // Since `FormatLevel::READERS`:
     /// Return the problems of subscriptions that the receiver has counted.
     SubscriptionProblems,
+    /// Keep the header `tracestate` of some traces, and handle an encoded request that belongs to them.
+    WithTraceStates { states: Vec<(TraceId, String)>, request: Bytes },
 }
 
 /// The response to a request of the corresponding kind.

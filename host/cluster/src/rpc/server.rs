@@ -8,6 +8,7 @@ use stead_api::NodeCounters;
 use stead_consensus::{Consensus, GroupStatus};
 use stead_model::{ComponentHash, NodeId, PartitionCount, PartitionId};
 use stead_node::{ActorGuests, TypeCatalog, run_blocking};
+use stead_telemetry::trace_state;
 use tokio::time::Instant;
 
 use super::{
@@ -138,6 +139,13 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
             Request::CheckAdmission => {
                 let response = Response::Admission(!self.removed.contains(from));
                 std::future::ready(response).boxed()
+            }
+            Request::WithTraceStates { states, request } => {
+                states.into_iter().for_each(|(trace, state)| trace_state::insert(trace, state));
+                match decode_request(&request) {
+                    Ok((request, _)) => self.handle(from, request, deadline),
+                    Err(reason) => std::future::ready(Response::Refused(reason)).boxed(),
+                }
             }
             Request::Command(command) => {
                 async move { Response::Command(self.entities.command(command, deadline).await) }

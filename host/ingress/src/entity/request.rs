@@ -13,7 +13,7 @@ use http_body_util::Full;
 use hyper::body::Body;
 use stead_api::{CallError, CommandReply};
 use stead_model::{Address, Command, EntityType, EntryId, Query, RequestId, Sender, TimestampMs};
-use stead_telemetry::RequestSpan;
+use stead_telemetry::{RequestSpan, trace_state};
 
 use super::{
     Ingress, access, argument, deferred, headers,
@@ -103,6 +103,7 @@ async fn call_entity(
         OperationKind::Query => None,
     };
     let mut trace = headers::trace(&head.headers);
+    let has_traceparent = trace.is_some();
     let is_deferred = deferred::is_preferred(&head.headers);
     let body = ingress.body_budget.read(&head.headers, body, limits.body_bytes_max).await?;
     // Holds its part of the body budget until the entity has replied.
@@ -111,6 +112,11 @@ async fn call_entity(
     let span = RequestSpan::start(&mut trace, || {
         format!("{} /entities/{}/{{id}}/{name}", head.method, address.entity_type)
     });
+    if let Some(trace) =
+        trace.filter(|_| has_traceparent && operation.kind == OperationKind::Command)
+    {
+        trace_state::receive(trace.trace_id, &head.headers);
+    }
     // Its parts share the connection's read buffer, which can now be used again.
     drop(head);
     let entity = address.clone();
