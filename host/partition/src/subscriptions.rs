@@ -204,8 +204,9 @@ impl Subscriptions {
                 continue;
             }
             let caused = page.events.iter().filter_map(|event| {
-                let effect =
-                    subscription.effect(&event.recorded, event.term, names).unwrap_or_else(|error| {
+                let effect = subscription
+                    .effect(&event.recorded, event.term, names)
+                    .unwrap_or_else(|error| {
                         self.problems.push(skipped(subscription, event, &error));
                         None
                     })?;

@@ -38,6 +38,6 @@ pub use feed_consumer::FeedSource;
 pub use options::{QueryCommand, ViewOptions};
 pub use planted_bug::PlantedBug;
 pub use query_worker::query_worker_main;
-pub use transfer::{CopyPart, CopyRequest, CopySource};
 pub use rules::ViewRules;
+pub use transfer::{CopyPart, CopyRequest, CopySource};
 pub use views::{DeployedView, DeployedViews, Views};

@@ -35,8 +35,8 @@ use crate::{
     query_pool::QueryPool,
     query_worker::QueryRequest,
     read_your_writes::{AppliedPositions, LatestEvents, WAIT_MAX},
-    transfer::{CopyPart, CopyRequest, CopySource, Exports, Import},
     rules::ViewRules,
+    transfer::{CopyPart, CopyRequest, CopySource, Exports, Import},
 };
 
 /// The delay before a copy that can't be opened is tried again.

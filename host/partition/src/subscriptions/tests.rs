@@ -31,7 +31,10 @@ fn add_order(store: &MemoryStore, index: u64) {
     let event = Event { name: "placed".into(), body: br#"{"customer": "ann"}"#.to_vec() };
     let (sequence, at) = (SequenceNumber(1), TimestampMs(index));
     let (recorded, version) = (RecordedEvent { from, sequence, at, event }, TypeVersion(0));
-    store.feed.borrow_mut().push((position(index), FeedEvent { recorded, version, term: Term(1), trace }));
+    store
+        .feed
+        .borrow_mut()
+        .push((position(index), FeedEvent { recorded, version, term: Term(1), trace }));
 }
 
 fn empty_outbox() -> Outbox {

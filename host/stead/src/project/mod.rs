@@ -21,7 +21,9 @@ mod toolchain;
 
 pub use builder::build;
 pub use component::{Component, read_component};
-pub use deployment::{DEPLOY_TIMEOUT_MIN, Deployment, deploy, fetch_deployed_type, fetch_versions, print_warnings};
+pub use deployment::{
+    DEPLOY_TIMEOUT_MIN, Deployment, deploy, fetch_deployed_type, fetch_versions, print_warnings,
+};
 pub use example_calls::example_calls;
 pub use language::Language;
 pub use manifest::{MANIFEST_FILE, read_manifest};
