@@ -73,7 +73,8 @@ impl Timer {
         Self { every_ms: Some(every_ms), ..Self::new(name, command, argument) }
     }
 
-    /// The command is due at the times of a cron expression, in UTC: minute, hour, day of the month, month
+    /// The command is due at the times of a cron expression, in UTC unless it begins with a zone such as
+    /// `CRON_TZ=Europe/Berlin`: minute, hour, day of the month, month
     /// and day of the week. If no node was available for a while, the missed times are skipped.
     ///
     /// A node refuses an invalid expression: the command that sets the timer fails. Native tests don't check

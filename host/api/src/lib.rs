@@ -30,8 +30,8 @@ use std::{
 use futures::future::BoxFuture;
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, EventNames, Manifest, NodeId,
-    Query, RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TraceId, TypeVersion,
-    ViewName,
+    Query, RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, TimerFailure, TraceId,
+    TypeVersion, ViewName,
 };
 
 pub use backup::{BackupRequest, BackupResponse, Cut, ReplicaRead};
@@ -50,6 +50,7 @@ pub use feed::{FeedEvent, FeedPage, FeedQuery};
 pub use history::{EntitySnapshot, EventPage, StoredEvent};
 pub use status::{
     DeadLetter, EntityStatus, EntityTimer, NodeCounters, NodeStatus, SubscriptionStatus,
+    TimerReport,
 };
 pub use subscription_problems::{
     ProblemCount, ProblemsBySubscription, SubscriptionProblems, SubscriptionReport,
@@ -158,6 +159,15 @@ pub trait Service: Send + Sync + 'static {
 
     /// Takes a snapshot of an entity and waits until it is stored.
     fn take_snapshot(&self, address: Address) -> BoxFuture<'_, Result<EntitySnapshot, CallError>>;
+
+    /// Replaces an entity's snapshot by one that is computed from all its events. Returns whether it had a snapshot.
+    fn discard_snapshot(&self, address: Address) -> BoxFuture<'_, Result<bool, CallError>>;
+
+    /// Returns an entity's timers whose commands have failed.
+    fn timer_failures(
+        &self,
+        address: Address,
+    ) -> BoxFuture<'_, Result<Vec<TimerFailure>, CallError>>;
 
     /// Returns an entity's timers, by name.
     fn timers(&self, address: Address) -> BoxFuture<'_, Result<Vec<EntityTimer>, CallError>>;

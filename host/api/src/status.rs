@@ -165,6 +165,20 @@ pub struct EntityTimer {
     pub command: String,
 }
 
+/// A timer, and how its due command has failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct TimerReport {
+    /// The timer.
+    #[serde(flatten)]
+    pub timer: EntityTimer,
+    /// How often the partition's leader has sent the command in vain.
+    #[serde(default)]
+    pub failures: u32,
+    /// Why the last attempt failed.
+    pub last_error: Option<String>,
+}
+
 /// The counters of a node that explain its throughput. They start at zero when the node starts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

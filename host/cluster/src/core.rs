@@ -15,7 +15,7 @@ use stead_model::{
     Address, Command, EffectId, EntityType, FormatLevel, NodeId, PartitionCount, Query,
     SequenceNumber, TraceId,
 };
-use stead_node::{ActorGuests, Clock, Partitions, TypeCatalog, TypeChange};
+use stead_node::{ActorGuests, Clock, Partitions, ServiceChange, TypeCatalog, TypeChange};
 use stead_placement::Settings;
 use stead_views::DeployedViews;
 use tokio::time::Instant;
@@ -161,7 +161,16 @@ impl<G: ActorGuests> Core<G> {
         let details = Arc::new(details);
         let metadata = MetadataLeader::new(Arc::clone(&leaders), count, rpc.clone());
         let log = MetadataLog::new(consensus.clone(), count, clock.clone());
-        let current_level = MetadataFold::new(log.clone(), consensus.clone(), count, |_: &_| {});
+        let served = partitions.clone();
+        let set_level =
+            move |level: &FormatLevel| served.change_service(&ServiceChange::Level(*level));
+        let current_level = match consensus.is_single_node() {
+            true => {
+                set_level(&level_max);
+                MetadataFold::new(log.clone(), consensus.clone(), count, |_: &_| {})
+            }
+            false => MetadataFold::new(log.clone(), consensus.clone(), count, set_level),
+        };
         rpc.set_level(current_level.subscribe());
         let reports =
             ReportCollector::new(rpc.clone(), liveness.clone(), current_level.subscribe());
@@ -316,8 +325,9 @@ impl<G: ActorGuests> Core<G> {
     #[must_use]
     pub fn tasks(&self) -> Vec<BoxFuture<'static, ()>> {
         let (types, decisions) = (Arc::clone(&self.type_sync), Arc::clone(&self.decisions));
-        let views = Arc::clone(&self.deployed_views);
+        let (views, level) = (Arc::clone(&self.deployed_views), Arc::clone(&self.level));
         let mut tasks: Vec<BoxFuture<'static, ()>> = vec![
+            Box::pin(async move { level.current.run().await }),
             Box::pin(async move { types.run().await }),
             Box::pin(async move { decisions.run().await }),
             Box::pin(async move { views.run().await }),

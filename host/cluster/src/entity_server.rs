@@ -169,6 +169,11 @@ impl<G: ActorGuests> EntityServer<G> {
         self.partitions.resolve_dead_letter(from, id, is_retried).await
     }
 
+    pub async fn discard_snapshot(&self, address: Address) -> Result<bool, CallError> {
+        self.confirm_leadership(self.count.partition_of(&address)).await?;
+        self.partitions.discard_snapshot(address).await
+    }
+
     // The partition's processor confirms the leadership itself for these two.
 
     pub async fn take_snapshot(&self, address: Address) -> Result<EntitySnapshot, CallError> {

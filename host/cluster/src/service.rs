@@ -20,7 +20,7 @@ use stead_api::{
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, EventNames, FormatLevel,
     Manifest, NodeId, Query, RequestId, SequenceNumber, SubscriptionChange, SubscriptionId,
-    TraceId, TypeVersion, ViewName,
+    TimerFailure, TraceId, TypeVersion, ViewName,
 };
 use stead_node::{TypeChange, run_blocking};
 use stead_views::ViewRules;
@@ -120,6 +120,12 @@ impl Service for Cluster {
         manifest: Manifest,
     ) -> BoxFuture<'_, Result<Arc<DeployedType>, DeployError>> {
         Box::pin(async move {
+            // This also lets a new cluster reach its level before it has entities.
+            if !self.0.core.level.reaches(FormatLevel::DELETIONS).await
+                && manifest.reads_deletions()
+            {
+                return Err(DeployError::Limit(needs_deletions_level("the event @deleted")));
+            }
             let entity_type = manifest.entity_type.clone();
             self.change_type(TypeChange::Deploy { component, manifest: manifest.into() }).await?;
             self.deployed(&entity_type)
@@ -208,6 +214,30 @@ impl Service for Cluster {
             self.0.core.check_type(&address.entity_type)?;
             let request = Request::TakeSnapshot(address.clone());
             self.0.core.read(&address, request, expect_response!(SnapshotTaken)).await
+        })
+    }
+
+    fn discard_snapshot(&self, address: Address) -> BoxFuture<'_, Result<bool, CallError>> {
+        Box::pin(async move {
+            self.0.core.check_type(&address.entity_type)?;
+            if !self.0.core.level.reaches(FormatLevel::DELETIONS).await {
+                return Err(CallError::unavailable(needs_deletions_level("discarding a snapshot")));
+            }
+            let request = Request::DiscardSnapshot(address.clone());
+            self.0.core.read(&address, request, expect_response!(SnapshotDiscarded)).await
+        })
+    }
+
+    fn timer_failures(
+        &self,
+        address: Address,
+    ) -> BoxFuture<'_, Result<Vec<TimerFailure>, CallError>> {
+        Box::pin(async move {
+            if self.0.core.level.report().cluster < FormatLevel::DELETIONS {
+                return Ok(Vec::new());
+            }
+            let request = Request::TimerFailures(address.clone());
+            self.0.core.read(&address, request, expect_response!(TimerFailures)).await
         })
     }
 
@@ -462,4 +492,8 @@ impl Service for Cluster {
         let member = self.0.member.as_ref().ok_or_else(ClusterChangeError::not_clustered)?;
         member.faults.set_blocked(nodes)
     }
+}
+
+fn needs_deletions_level(what: &str) -> String {
+    format!("{what} needs format level {}: upgrade all nodes", FormatLevel::DELETIONS.0)
 }

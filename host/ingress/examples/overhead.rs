@@ -301,6 +301,17 @@ impl Service for EchoService {
         Box::pin(async move { unimplemented!("only commands are measured") })
     }
 
+    fn discard_snapshot(&self, _: Address) -> BoxFuture<'_, Result<bool, CallError>> {
+        Box::pin(async move { unimplemented!("only commands are measured") })
+    }
+
+    fn timer_failures(
+        &self,
+        _: Address,
+    ) -> BoxFuture<'_, Result<Vec<stead_model::TimerFailure>, CallError>> {
+        Box::pin(async move { unimplemented!("only commands are measured") })
+    }
+
     fn timers(&self, _: Address) -> BoxFuture<'_, Result<Vec<EntityTimer>, CallError>> {
         Box::pin(async move { unimplemented!("only commands are measured") })
     }

@@ -46,24 +46,32 @@ impl RecordedEvent {
     #[must_use]
     pub fn id(&self, term: Term) -> String {
         let Address { entity_type, id } = &self.from;
-        let (id, sequence) = (utf8_percent_encode(id.as_str(), ENCODED), self.sequence);
+        let (id, sequence) = (utf8_percent_encode(id.as_str(), ENCODED), self.id_in_entity());
         match term.follows_restore() {
             true => format!("{entity_type}/{id}/{sequence}/{term}"),
             false => format!("{entity_type}/{id}/{sequence}"),
         }
     }
 
+    /// A deletion repeats the sequence number of the event before it, but must not pass for a copy of that event.
+    fn id_in_entity(&self) -> String {
+        match self.event.name == Event::DELETED {
+            true => format!("{}-deleted", self.sequence),
+            false => self.sequence.to_string(),
+        }
+    }
+
     /// The JSON of the CloudEvent, in one line.
     #[must_use]
     pub fn to_cloud_event(&self) -> Box<RawValue> {
-        let Self { from: Address { entity_type, id }, sequence, at, event } = self;
+        let Self { from: Address { entity_type, id }, at, event, .. } = self;
         let json = serde_json::from_slice::<&RawValue>(&event.body).ok();
         // JSON strings contain no raw line breaks, so only white space is replaced.
         let line = json.map(|json| json.get().replace(['\n', '\r'], " "));
         let data = line.and_then(|line| RawValue::from_string(line).ok());
         let cloud_event = CloudEvent {
             specversion: "1.0",
-            id: sequence.to_string(),
+            id: self.id_in_entity(),
             source: format!(
                 "/entities/{entity_type}/{}",
                 utf8_percent_encode(id.as_str(), ENCODED)
@@ -101,6 +109,13 @@ mod tests {
              \"type\":\"order.placed\",\"subject\":\"7 ü\",\"time\":\"1970-01-01T00:00:00.000Z\",\
              \"data\":{ \"total\": 98765432109876543210}}"
         );
+    }
+
+    #[test]
+    fn deletion_has_another_id_than_the_last_event() {
+        let deletion = RecordedEvent { event: Event::deletion(), ..recorded(b"") };
+        assert_eq!(deletion.id(Term(9)), "order/7%20%C3%BC/3-deleted");
+        assert!(deletion.to_cloud_event().get().contains(r#""id":"3-deleted""#));
     }
 
     #[test]

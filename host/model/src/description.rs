@@ -84,6 +84,11 @@ impl Description {
         self.events.iter().any(|event| event.name == name)
     }
 
+    /// Whether the type's feed can have an event with this name.
+    pub(crate) fn has_feed_event(&self, name: &str) -> bool {
+        name == crate::Event::DELETED || self.has_event(name)
+    }
+
     /// Checks names, texts and counts against their limits, and that no name is used twice.
     ///
     /// # Errors

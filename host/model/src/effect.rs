@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::{
-    AddressError, EntryId, HttpRequest, Message, OutgoingRequest, PartitionId, Timer,
-    address::is_kebab_name, ids::parse_numbered_entry,
+    AddressError, CronExpression, EntryId, HttpRequest, Message, OutgoingRequest, PartitionId,
+    Timer, address::is_kebab_name, ids::parse_numbered_entry,
 };
 
 /// The longest name of a command, in bytes.
@@ -34,7 +34,9 @@ impl Effect {
     /// What is wrong.
     pub fn check(&self) -> Result<(), EffectError> {
         match self.kind.as_str() {
-            Timer::SET => Timer::parse(&self.body).map(drop),
+            Timer::SET => {
+                Timer::parse(&self.body)?.zoned_cron().map_or(Ok(()), CronExpression::check_zone)
+            }
             Timer::CANCEL => Timer::parse_cancellation(&self.body).map(drop),
             _ => OutgoingRequest::parse(self).map(drop),
         }

@@ -1,10 +1,10 @@
 //! Log entries and their items.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use crate::{
     Address, Effect, EffectId, EntryId, Event, EventMessage, Lifecycle, LogIndex, MessageStream,
-    PartitionId, RequestDigest, RequestId, Sender, SequenceNumber, SubscriptionCursor,
+    PartitionId, Rejection, RequestDigest, RequestId, Sender, SequenceNumber, SubscriptionCursor,
     SubscriptionId, Term, TimestampMs, TraceContext, TypeVersion,
 };
 
@@ -88,6 +88,54 @@ pub enum Item {
         /// The messages for the events before.
         messages: Vec<EventMessage>,
     },
+
+    // Since `FormatLevel::DELETIONS`:
+    /// Directly follows an outcome that deletes its entity. The feed shows the deletion, and the entity gets no
+    /// responses to earlier requests. After a purge, the earlier answers to callers are forgotten.
+    DeletionMark,
+    /// The rejection of a command that has a caller's key.
+    Rejection(RejectionItem),
+    /// When a timer with a time zone is due. It follows the outcome that has set the timer, or handled its command.
+    /// Replicas don't compute this time, because their databases of zones may differ.
+    TimerDue {
+        /// The entity.
+        address: Address,
+        /// The timer's name.
+        name: Box<str>,
+        /// `None` if the schedule has no further time.
+        due: Option<TimestampMs>,
+    },
+}
+
+impl Item {
+    /// The outcomes among the items of an entry, each with whether it has a [deletion mark](Self::DeletionMark).
+    pub fn outcomes(items: &[Self]) -> impl Iterator<Item = (&OutcomeItem, bool)> {
+        items.iter().enumerate().filter_map(|(index, item)| match item {
+            Self::Outcome(outcome) => Some((outcome, Self::is_marked(items, index))),
+            _ => None,
+        })
+    }
+
+    /// Whether a [deletion mark](Self::DeletionMark) follows an item.
+    #[must_use]
+    pub fn is_marked(items: &[Self], index: usize) -> bool {
+        matches!(items.get(index + 1), Some(Self::DeletionMark))
+    }
+}
+
+/// A rejection that is kept for retries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RejectionItem {
+    /// The entity.
+    pub address: Address,
+    /// The caller's key.
+    pub key: Box<str>,
+    /// The digest of the command.
+    pub digest: RequestDigest,
+    /// Until when the rejection is kept.
+    pub expires_at: TimestampMs,
+    /// The rejection.
+    pub rejection: Rejection,
 }
 
 /// The outcome of one command.
@@ -124,6 +172,16 @@ impl OutcomeItem {
     pub fn last_sequence(&self) -> SequenceNumber {
         let after = self.first_sequence.plus(self.events.len() as u64);
         SequenceNumber(after.get() - 1)
+    }
+
+    /// What a feed has for the outcome: the events with their numbers, and then a marked deletion.
+    pub fn feed_events(
+        &self,
+        is_marked: bool,
+    ) -> impl Iterator<Item = (SequenceNumber, Cow<'_, Event>)> {
+        let sequences = (self.first_sequence.get()..).map(SequenceNumber);
+        let deletion = is_marked.then(|| (self.last_sequence(), Cow::Owned(Event::deletion())));
+        sequences.zip(self.events.iter().map(Cow::Borrowed)).chain(deletion)
     }
 
     /// The trace context of the requests that the outcome's effects send.

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use crate::{Description, TypeVersion};
+use crate::{Description, Event, TypeVersion};
 
 const ALIAS_PREFIX: &str = "Alias of ";
 
@@ -48,7 +48,9 @@ impl EventNames {
     /// event. The reader waits until the node has loaded that version.
     #[must_use]
     pub fn knows(&self, stored: &str, version: TypeVersion) -> bool {
-        version <= self.newest_version || self.synonyms.contains_key(stored)
+        version <= self.newest_version
+            || self.synonyms.contains_key(stored)
+            || stored == Event::DELETED
     }
 
     /// The other names of an event.

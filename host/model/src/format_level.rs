@@ -17,8 +17,11 @@ impl FormatLevel {
     pub const HANDOVER: Self = Self(3);
     /// Views are stored with the second rules. Nodes report the problems of subscriptions, and pass `tracestate` on.
     pub const READERS: Self = Self(4);
+    /// The log has deletion marks, rejections, and the due times of timers with a time zone. Nodes discard snapshots,
+    /// and report the failures of timers.
+    pub const DELETIONS: Self = Self(5);
     /// The highest level that this program supports.
-    pub const LATEST: Self = Self::READERS;
+    pub const LATEST: Self = Self::DELETIONS;
 }
 
 impl Default for FormatLevel {

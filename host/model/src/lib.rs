@@ -50,7 +50,7 @@ pub use cron::CronExpression;
 pub use deployed_subscription::{DeployedSubscription, Destination};
 pub use description::{Description, DescriptionError, EventKind, Operation};
 pub use effect::{Effect, EffectError, EffectId, EffectIdError, MessageId, MessageStream};
-pub use entry::{Cause, Entry, Item, OutcomeItem, SnapshotItem};
+pub use entry::{Cause, Entry, Item, OutcomeItem, RejectionItem, SnapshotItem};
 pub use event_names::EventNames;
 pub use event_queue::EventQueueId;
 pub use feed::{FeedPosition, FeedPositionError};
@@ -76,7 +76,7 @@ pub use subscription::{
     EventMessage, KeyError, SUBSCRIPTIONS_MAX, Subscription, SubscriptionCursor, SubscriptionId,
 };
 pub use subscription_control::{SubscriptionChange, SubscriptionControl, SubscriptionControls};
-pub use timer::{Timer, TimerDue, TimerId, TimerPosition, TimerSchedule};
+pub use timer::{Timer, TimerDue, TimerFailure, TimerId, TimerPosition, TimerSchedule};
 pub use timestamp::{TimestampError, format_timestamp, parse_timestamp};
 pub use trace::{InvalidTraceId, SpanId, TraceContext, TraceId};
 pub use view_name::{ViewName, ViewNameError};

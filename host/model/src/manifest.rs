@@ -226,6 +226,14 @@ impl Manifest {
         subscriptions.chain(webhooks).chain(groups).collect()
     }
 
+    /// Whether a subscription of any kind, or the public stream, lists deletions.
+    #[must_use]
+    pub fn reads_deletions(&self) -> bool {
+        let subscriptions = self.deployed_subscriptions(&SubscriptionControls::new());
+        self.public_events.contains(crate::Event::DELETED)
+            || subscriptions.iter().any(|one| one.includes(crate::Event::DELETED))
+    }
+
     /// Checks the routes, internal commands, hosts, subscriptions and webhooks. All but the hosts
     /// must match the component's description.
     ///
@@ -240,7 +248,7 @@ impl Manifest {
             return Err(ManifestError::HttpHost(invalid.clone()));
         }
         let mut public = self.public_events.iter();
-        if let Some(unknown) = public.find(|name| !description.has_event(name)) {
+        if let Some(unknown) = public.find(|name| !description.has_feed_event(name)) {
             return Err(ManifestError::UnknownPublicEvent(unknown.clone()));
         }
         self.check_subscriptions(description)?;

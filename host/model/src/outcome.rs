@@ -14,6 +14,15 @@ pub struct Event {
 }
 
 impl Event {
+    /// The name under which feeds have a deletion. No event of an entity can have it.
+    pub const DELETED: &str = "@deleted";
+
+    /// What feeds have for a deletion. It has no sequence number of its own, and repeats the entity's last one.
+    #[must_use]
+    pub fn deletion() -> Self {
+        Self { name: Self::DELETED.into(), body: b"{}".into() }
+    }
+
     /// The event's size for limits and the snapshot policy, in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
@@ -58,7 +67,7 @@ pub struct Outcome {
     pub effects: Vec<Effect>,
 }
 
-/// A domain error. A rejected command records nothing.
+/// A domain error. A rejected command records no event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejection {
     /// The HTTP status, 400 to 499.
@@ -69,4 +78,12 @@ pub struct Rejection {
     pub message: String,
     /// Further details for programs, as JSON.
     pub details: Option<Vec<u8>>,
+}
+
+impl Rejection {
+    /// The size of the texts and details, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.code.len() + self.message.len() + self.details.as_ref().map_or(0, Vec::len)
+    }
 }

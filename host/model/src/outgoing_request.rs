@@ -1,8 +1,9 @@
 //! What effects send: messages to entities, HTTP requests to other services, and events for consumer groups.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
+use serde_json::value::RawValue;
 
 use crate::{
     Address, Effect, EffectError, GroupEvent, HttpRequest, Message, MessageResult, SubscriptionId,
@@ -108,6 +109,24 @@ impl OutgoingRequest {
     #[must_use]
     pub fn response_effect(&self, sender: &Address, response: &[u8]) -> Option<Effect> {
         response_effect(sender, self.respond_with()?, response)
+    }
+
+    /// A request's effect after its sender was deleted: it asks for no response. `None` if it is itself a response.
+    #[must_use]
+    pub fn without_response(sender: &Address, effect: Effect) -> Option<Effect> {
+        match Self::parse(&effect) {
+            Ok(Some(Self::Message(message))) if message.is_response && message.to == *sender => {
+                None
+            }
+            Ok(Some(request)) if request.respond_with().is_some() => {
+                let mut fields: BTreeMap<String, &RawValue> =
+                    serde_json::from_slice(&effect.body).ok()?;
+                fields.remove("respond-with");
+                let body = serde_json::to_vec(&fields).expect("the keys are texts");
+                Some(Effect { kind: effect.kind, body })
+            }
+            _ => Some(effect),
+        }
     }
 
     /// The approximate memory that the request takes.

@@ -16,6 +16,10 @@ pub enum EntityRequest {
     Query(Query),
     /// Store a snapshot now, whatever the snapshot policy says.
     TakeSnapshot(Address),
+    /// Replace the entity's snapshot by one that is computed from all its events.
+    DiscardSnapshot(Address),
+    /// Return the entity's timers whose commands have failed.
+    TimerFailures(Address),
     /// Return the entity's activation status, without activating it.
     Inspect(Address),
     /// Cancel the timer with this name.
@@ -39,6 +43,8 @@ impl EntityRequest {
             Self::Command(command) => &command.address,
             Self::Query(query) => &query.address,
             Self::TakeSnapshot(address)
+            | Self::DiscardSnapshot(address)
+            | Self::TimerFailures(address)
             | Self::Inspect(address)
             | Self::CancelTimer(address, _)
             | Self::ResolveDeadLetter { from: address, .. } => address,

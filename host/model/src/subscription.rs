@@ -94,6 +94,12 @@ impl Subscription {
         if self.events.is_empty() {
             return Err("events must name at least one event, with its command".into());
         }
+        if self.key.is_some() && self.events.contains_key(crate::Event::DELETED) {
+            return Err(
+                "@deleted has no fields, so it can't have a key: give it a subscription of its own"
+                    .into(),
+            );
+        }
         let mut commands = self.events.values();
         match commands.find(|command| description.command(command).is_none()) {
             Some(unknown) => Err(format!("the component has no command {unknown:?}")),
@@ -139,7 +145,7 @@ pub(crate) fn check_events(
     events: &BTreeSet<String>,
     description: &Description,
 ) -> Result<(), String> {
-    match events.iter().find(|event| !description.has_event(event)) {
+    match events.iter().find(|event| !description.has_feed_event(event)) {
         Some(unknown) => Err(format!("the component has no event {unknown:?}")),
         None if events.is_empty() => Err("events must name at least one event".into()),
         None => Ok(()),

@@ -45,6 +45,15 @@ pub enum TimerSchedule {
 }
 
 impl TimerSchedule {
+    /// The cron expression, if it has a time zone. Only the leader computes the due times of such a schedule.
+    #[must_use]
+    pub fn zoned_cron(&self) -> Option<&CronExpression> {
+        match self {
+            Self::Cron(expression) if expression.has_zone() => Some(expression),
+            Self::Cron(_) | Self::EveryMs(_) => None,
+        }
+    }
+
     /// When a timer that was due at `due` is due again after `now`. The schedule doesn't shift, and
     /// missed times are skipped. `None` if there is no further time.
     #[must_use]
@@ -70,6 +79,19 @@ pub struct TimerId {
     pub set_by: EffectId,
     /// When the command was due. A repeating timer has many commands.
     pub due: TimestampMs,
+}
+
+/// A due timer whose command has failed.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct TimerFailure {
+    /// The timer's name.
+    pub name: Box<str>,
+    /// When the command was due.
+    pub due: TimestampMs,
+    /// How often the partition's leader has sent the command in vain.
+    pub failures: u32,
+    /// Why the last attempt failed.
+    pub last_error: Box<str>,
 }
 
 /// A place among the timers of one store, which are ordered by due time. The default is the start.
@@ -169,6 +191,12 @@ impl Timer {
             Self::CANCEL => Self::parse_cancellation(&effect.body).ok(),
             _ => None,
         }
+    }
+
+    /// See [`TimerSchedule::zoned_cron`].
+    #[must_use]
+    pub fn zoned_cron(&self) -> Option<&CronExpression> {
+        self.schedule.as_ref()?.zoned_cron()
     }
 
     /// When the command is first due, for a timer that was set at `now`. `None` if the schedule has no

@@ -30,9 +30,13 @@ impl CallContext {
                 ("command", Arc::clone(&command.name), Some(command.request_id.clone()))
             }
             EntityRequest::Query(query) => ("query", Arc::clone(&query.name), None),
-            EntityRequest::TakeSnapshot(_) => ("snapshot", "".into(), None),
+            EntityRequest::TakeSnapshot(_) | EntityRequest::DiscardSnapshot(_) => {
+                ("snapshot", "".into(), None)
+            }
             EntityRequest::Inspect(_) => ("status", "".into(), None),
-            EntityRequest::CancelTimer(..) => ("timer", "".into(), None),
+            EntityRequest::CancelTimer(..) | EntityRequest::TimerFailures(_) => {
+                ("timer", "".into(), None)
+            }
             EntityRequest::ResolveDeadLetter { .. } => ("dead letter", "".into(), None),
         };
         let incident_prefix = Arc::clone(incident_prefix);
@@ -116,6 +120,7 @@ impl CallContext {
             | Response::QueryReply(_)
             | Response::SnapshotStored(_)
             | Response::ChangeRecorded
+            | Response::TimerFailures(_)
             | Response::Status(_) => unexpected("a response to another kind of request"),
         }
     }

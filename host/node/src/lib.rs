@@ -47,7 +47,7 @@ pub use scheduler::{RunQueue, Task, Workers};
 pub use stead_journal::{JournalOptions, RealDisk};
 pub use stead_partition::{
     Delivery, EngineConfig, GroupDelivery, HttpDelivery, PlantedBug, SUBSCRIBED_BYTES_MAX,
-    SendError, SendResult,
+    SendError, SendResult, ServiceChange,
 };
 pub use stead_sandbox::{Compiler, LoadLimits, SandboxOptions, compile_worker_main};
 pub use type_catalog::{TypeCatalog, TypeChange};

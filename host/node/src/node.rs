@@ -266,13 +266,14 @@ impl Node {
         problems
     }
 
-    /// Problems of types, replicas and memory, not of the journal as a whole.
+    /// Problems of types, replicas, timers and memory, not of the journal as a whole.
     fn service_problems(&self) -> Vec<String> {
         let mut problems = self.0.deployments.problems();
         let stopped = self.0.consensus.stopped_replicas().into_iter();
         problems.extend(stopped.map(|(partition, reason)| {
             format!("the replica of partition {partition} has stopped: {reason}")
         }));
+        problems.extend(self.0.partitions.timer_problem());
         let faults = self.0.partitions.host_faults();
         if let Some((partition, reason)) = faults.first_key_value() {
             problems.push(format!(

@@ -93,6 +93,8 @@ pub struct PartitionActor<G: ActorGuests> {
     turn_state: Mutex<TurnState<G>>,
     /// The engine's counters after its last turn.
     counters: Mutex<Counters>,
+    /// Names a timer that keeps failing, with its error.
+    stuck_timer: Mutex<Option<Arc<str>>>,
     /// When the host last could not run an entity's code, and why.
     host_fault: Mutex<Option<(TimestampMs, String)>>,
     /// Instances exist or requests are queued, so time-outs and passivation need turns.
@@ -134,6 +136,7 @@ impl<G: ActorGuests> PartitionActor<G> {
             inbox_max,
             turn_state: Mutex::new(turn_state),
             counters: Mutex::default(),
+            stuck_timer: Mutex::default(),
             host_fault: Mutex::default(),
             needs_ticks: AtomicBool::new(false),
             wake_at: AtomicU64::new(u64::MAX),
@@ -243,6 +246,10 @@ impl<G: ActorGuests> PartitionActor<G> {
         (age_ms < HOST_FAULT_RETENTION_MS).then(|| reason.clone())
     }
 
+    pub(crate) fn stuck_timer(&self) -> Option<Arc<str>> {
+        self.stuck_timer.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     fn record_host_fault(&self, reason: &str) {
         let fault = (self.clock.now(), reason.to_owned());
         *self.host_fault.lock().unwrap_or_else(PoisonError::into_inner) = Some(fault);
@@ -342,6 +349,7 @@ impl<G: ActorGuests> PartitionActor<G> {
         for problem in processor.take_problems() {
             self.problems.record(self.id, &problem, self.clock.now());
         }
+        *self.stuck_timer.lock().unwrap_or_else(PoisonError::into_inner) = processor.stuck_timer();
         let counters = processor.counters(guests);
         let needs_ticks = counters.active + counters.queued + counters.memory_bytes > 0
             || processor.needs_ticks();

@@ -5,7 +5,7 @@ use stead_journal::{
 };
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent, RequestId,
-    SequenceNumber, SubscriptionCursor, SubscriptionId, TimerPosition, TimestampMs,
+    SequenceNumber, SubscriptionCursor, SubscriptionId, TimerPosition, TimerSchedule, TimestampMs,
 };
 use stead_partition::{
     DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
@@ -64,7 +64,7 @@ impl EngineStore for PartitionStore {
         let reply = self.0.reply(address, request_id).map_err(fault)?;
         Ok(reply.map(|reply| RecordedReply {
             digest: reply.digest,
-            reply: reply.reply,
+            reply: reply.rejection.map_or(Ok(reply.reply), Err),
             sequence: reply.sequence,
             expires_at: reply.expires,
         }))
@@ -102,6 +102,18 @@ impl EngineStore for PartitionStore {
             trace: timer.trace,
         });
         Ok((due.collect(), next))
+    }
+
+    fn timer_schedule(
+        &self,
+        address: &Address,
+        name: &str,
+    ) -> Result<Option<TimerSchedule>, StoreFault> {
+        Ok(self.0.timer(address, name).map_err(fault)?.and_then(|timer| timer.schedule))
+    }
+
+    fn is_deleted_after(&self, address: &Address, effect: EffectId) -> Result<bool, StoreFault> {
+        self.0.is_deleted_after(address, effect).map_err(fault)
     }
 
     fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault> {

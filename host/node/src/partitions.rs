@@ -20,7 +20,7 @@ use stead_journal::{FeedFilter, JournalError, StoreReader};
 use stead_model::{
     Address, Command, DeployedSubscription, EffectId, EntityId, EntityRequest, EntityType,
     EventNames, Message, PartitionCount, PartitionId, Query, RequestId, SubscriptionId,
-    TimestampMs, TraceId,
+    TimerFailure, TimestampMs, TraceId,
 };
 use stead_partition::{Counters, Delivery, EngineConfig, Response, SendResult, ServiceChange};
 use tokio::{sync::mpsc, time::Instant};
@@ -266,6 +266,42 @@ impl<G: ActorGuests> Partitions<G> {
         stored.ok_or_else(|| CallError::unavailable("the entity was deleted meanwhile"))
     }
 
+    /// Replaces an entity's snapshot by one that is computed from all its events. Returns whether it had a snapshot.
+    ///
+    /// # Errors
+    /// See [`CallError`]. It is a rejection if the events don't give a state.
+    pub async fn discard_snapshot(&self, address: Address) -> Result<bool, CallError> {
+        if self.snapshot(address.clone()).await?.is_none() {
+            return Ok(false);
+        }
+        let deadline = Instant::now() + self.0.timeout;
+        let (context, response) =
+            self.call(EntityRequest::DiscardSnapshot(address), deadline).await?;
+        context.snapshot_stored(response).map(|()| true)
+    }
+
+    /// Returns the timers of an entity whose commands have failed.
+    ///
+    /// # Errors
+    /// See [`CallError`].
+    pub async fn timer_failures(&self, address: Address) -> Result<Vec<TimerFailure>, CallError> {
+        let deadline = Instant::now() + self.0.timeout;
+        match self.call(EntityRequest::TimerFailures(address), deadline).await? {
+            (_, Response::TimerFailures(failures)) => Ok(failures),
+            (context, response) => Err(context.error(response)),
+        }
+    }
+
+    /// The problem that timers keep failing in the partitions that this node leads, if so.
+    #[must_use]
+    pub fn timer_problem(&self) -> Option<String> {
+        let example = self.0.queue.tasks().find_map(PartitionActor::stuck_timer)?;
+        let count = self.counters().stuck_timers;
+        Some(format!(
+            "timers keep failing ({count}), such as {example}; `stead timers` shows and cancels them"
+        ))
+    }
+
     /// Returns the timers of an entity, by name.
     ///
     /// # Errors
@@ -282,7 +318,7 @@ impl<G: ActorGuests> Partitions<G> {
     /// See [`CallError`].
     pub async fn cancel_timer(&self, address: Address, name: String) -> Result<bool, CallError> {
         let (of, key) = (address.clone(), name.clone());
-        let read = move |store: &StoreReader| store.has_timer(&of, &key);
+        let read = move |store: &StoreReader| Ok(store.timer(&of, &key)?.is_some());
         if !self.read(self.0.count.partition_of(&address), read).await? {
             return Ok(false);
         }
@@ -430,7 +466,8 @@ impl<G: ActorGuests> Partitions<G> {
             let (address, id) = (address.clone(), id.clone());
             let reply = self.read(partition, move |store| store.reply(&address, &id)).await?;
             let Some(reply) = reply else { return Ok(None) };
-            if let Some(result) = Message::decode_result(&reply.reply) {
+            let forgotten = reply.rejection.map(Err);
+            if let Some(result) = forgotten.or_else(|| Message::decode_result(&reply.reply)) {
                 return Ok(Some(DeferredCommand::Finished(result)));
             }
             if Instant::now() >= deadline || self.is_stopping() {

@@ -97,6 +97,10 @@ pub enum PlantedBug {
     ParkedEventsSent,
     /// A pipelined message is handled although its predecessor was not accepted.
     PredecessorIgnored,
+    /// The response to a request of a deleted entity reaches its successor.
+    LateResponsesHandled,
+    /// A retried command is handled again if it was rejected.
+    StoredRejectionsIgnored,
 }
 
 impl EngineConfig {

@@ -41,6 +41,8 @@ pub struct Counters {
     pub memory_bytes: u64,
     /// Effects that aren't completed now. The engine itself doesn't count them.
     pub pending_effects: u64,
+    /// Timers whose commands keep failing now. The engine itself doesn't count them.
+    pub stuck_timers: u64,
 }
 
 impl Counters {
@@ -54,6 +56,7 @@ impl Counters {
             queued: 0,
             memory_bytes: 0,
             pending_effects: 0,
+            stuck_timers: 0,
             ..self
         }
     }
@@ -82,6 +85,7 @@ impl Add for Counters {
             queued: self.queued + other.queued,
             memory_bytes: self.memory_bytes + other.memory_bytes,
             pending_effects: self.pending_effects + other.pending_effects,
+            stuck_timers: self.stuck_timers + other.stuck_timers,
         }
     }
 }

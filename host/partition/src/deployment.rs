@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use stead_model::{Description, EntityType, Manifest, SubscriptionControls, TypeVersion};
+use stead_model::{
+    Description, EntityType, FormatLevel, Manifest, SubscriptionControls, TypeVersion,
+};
 
 use crate::TimeoutBudget;
 
@@ -34,6 +36,8 @@ pub enum ServiceChange<Component> {
     Deploy(Deployment<Component>),
     /// Stop serving a type.
     Undeploy(EntityType),
+    /// The cluster has reached a format level.
+    Level(FormatLevel),
     /// The node stops: finish accepted requests and refuse new ones.
     Drain,
 }

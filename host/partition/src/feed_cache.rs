@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use stead_model::{
     EntityType, EntryId, Event, FeedPosition, Item, Lifecycle, LogIndex, RecordedEvent,
-    SequenceNumber, TimestampMs, TraceContext, TypeVersion,
+    TimestampMs, TraceContext, TypeVersion,
 };
 
 use crate::{BatchNumber, FeedEvent, FeedPage};
@@ -44,15 +44,15 @@ impl FeedCache {
         is_subscribed: impl Fn(&EntityType, &Event) -> bool,
     ) {
         let (mut events, mut number) = (Vec::new(), 0);
-        for item in items {
-            let Item::Outcome(outcome) = item else { continue };
+        for (outcome, is_marked) in Item::outcomes(items) {
             // The store's feed omits the events of an outcome that purges its entity.
             let is_purged = outcome.lifecycle == Lifecycle::DeletedPurgingEvents;
-            for (event, sequence) in outcome.events.iter().zip(outcome.first_sequence.get()..) {
+            for (sequence, event) in outcome.feed_events(is_marked) {
                 number += 1;
-                if !is_purged && is_subscribed(&outcome.address.entity_type, event) {
-                    let (from, sequence) = (outcome.address.clone(), SequenceNumber(sequence));
-                    let recorded = RecordedEvent { from, sequence, at, event: event.clone() };
+                let is_in_feed = !is_purged || event.name == Event::DELETED;
+                if is_in_feed && is_subscribed(&outcome.address.entity_type, &event) {
+                    let (from, event) = (outcome.address.clone(), event.into_owned());
+                    let recorded = RecordedEvent { from, sequence, at, event };
                     events.push((number, recorded, outcome.version, outcome.effect_trace()));
                 }
             }

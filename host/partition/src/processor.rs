@@ -8,11 +8,14 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
 use stead_model::{
-    Address, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage, EventNames, Item,
-    LogIndex, RequestId, Term, Timer, TimestampMs,
+    Address, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage, EventNames,
+    FormatLevel, Item, LogIndex, RequestId, Term, Timer, TimestampMs,
 };
 
 use crate::{
@@ -89,6 +92,7 @@ pub struct PartitionProcessor<G: Guests, C> {
     deployments: BTreeMap<EntityType, Deployment<G::Component>>,
     /// The names of the events of the deployed and the undeployed types.
     event_names: BTreeMap<EntityType, EventNames>,
+    level: FormatLevel,
     is_draining: bool,
     /// Set while this node leads the partition.
     leadership: Option<LeaderTerm<G, C>>,
@@ -135,6 +139,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             config,
             deployments: BTreeMap::new(),
             event_names: BTreeMap::new(),
+            level: FormatLevel::FIRST,
             is_draining: false,
             leadership: None,
             read_index: UnconfirmedResponses::default(),
@@ -168,7 +173,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             respond(actions, self.read_index.finish_confirmation(id, is_leader, &reason));
         }
         for envelope in inputs.requests {
-            match self.refusal(&envelope.request, context) {
+            match self.own_response(&envelope.request, context) {
                 None => self.input(Input::Request(envelope), context),
                 Some(response) => {
                     actions.push(Action::Respond { caller: envelope.caller, response });
@@ -229,9 +234,16 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         let leadership = self.leadership.as_ref();
         let current = leadership.map(|leadership| Counters {
             pending_effects: leadership.outbox.len() as u64,
+            stuck_timers: leadership.timers.stuck_count() as u64,
             ..leadership.engine.counters(guests)
         });
         self.totals + current.unwrap_or_default()
+    }
+
+    /// Names one of the [timers that keep failing](Counters::stuck_timers), with its error.
+    #[must_use]
+    pub fn stuck_timer(&self) -> Option<Arc<str>> {
+        self.leadership.as_ref()?.timers.stuck_example()
     }
 
     /// Whether the processor needs turns even without new inputs.
@@ -252,11 +264,18 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     }
 
     /// The response to a request that the engine doesn't get.
-    fn refusal<S>(&self, request: &EntityRequest, context: &Context<'_, G, S>) -> Option<Response> {
+    fn own_response<S>(
+        &self,
+        request: &EntityRequest,
+        context: &Context<'_, G, S>,
+    ) -> Option<Response> {
         let Some(leadership) = &self.leadership else {
             return Some(Response::Unavailable((context.unavailable_reason)()));
         };
         match request {
+            EntityRequest::TimerFailures(address) => {
+                Some(Response::TimerFailures(leadership.timers.failures_of(address)))
+            }
             EntityRequest::Command(command) if command.is_event => leadership
                 .outbox
                 .quotas
@@ -459,6 +478,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         if let Some(leadership) = &mut self.leadership {
             leadership.subscriptions.event_names.clone_from(&self.event_names);
         }
+        self.input(Input::Change(ServiceChange::Level(self.level)), context);
         let deployments: Vec<_> = self.deployments.values().cloned().collect();
         for deployment in deployments {
             self.subscribe(&deployment);
@@ -503,6 +523,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                     leadership.subscriptions.undeploy(entity_type);
                 }
             }
+            ServiceChange::Level(level) => self.level = *level,
             ServiceChange::Drain => self.is_draining = true,
         }
         self.input(Input::Change(change), context);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stead_model::{Rejection, SequenceNumber};
+use stead_model::{Rejection, SequenceNumber, TimerFailure};
 
 use crate::GuestFault;
 
@@ -28,6 +28,8 @@ pub enum Response {
     ChangeRecorded,
     /// The entity's activation status.
     Status(Box<ActivationStatus>),
+    /// The entity's timers whose commands have failed.
+    TimerFailures(Vec<TimerFailure>),
     /// The entity rejected the command or query.
     Rejected(Rejection),
     /// No such type is deployed.
@@ -86,6 +88,7 @@ impl Response {
             | Self::SnapshotRefused(_) => true,
             Self::SnapshotStored(_)
             | Self::ChangeRecorded
+            | Self::TimerFailures(_)
             | Self::UnknownType
             | Self::UnknownName { .. }
             | Self::MailboxFull

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stead_model::{
     Address, Effect, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent,
-    RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, Term, TimerId,
-    TimerPosition, TimerSchedule, TimestampMs, TraceContext, TypeVersion,
+    Rejection, RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, Term,
+    TimerId, TimerPosition, TimerSchedule, TimestampMs, TraceContext, TypeVersion,
 };
 
 /// Reads what has been applied to the partition's store.
@@ -59,6 +59,16 @@ pub trait StoreReader {
         count_max: usize,
         bytes_max: usize,
     ) -> Result<(Vec<DueTimer>, Option<TimerPosition>), StoreFault>;
+
+    /// The schedule of an entity's timer. `None` if there is no such timer, or if it doesn't repeat.
+    fn timer_schedule(
+        &self,
+        address: &Address,
+        name: &str,
+    ) -> Result<Option<TimerSchedule>, StoreFault>;
+
+    /// Whether an entity has a marked deletion after it requested an effect.
+    fn is_deleted_after(&self, address: &Address, effect: EffectId) -> Result<bool, StoreFault>;
 
     /// The event queues whose new events the store parks.
     fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault>;
@@ -174,8 +184,8 @@ pub struct StoredSnapshot {
 pub struct RecordedReply {
     /// The digest of the command.
     pub digest: RequestDigest,
-    /// The reply.
-    pub reply: Vec<u8>,
+    /// The reply, or the rejection that a caller gets instead.
+    pub reply: Result<Vec<u8>, Rejection>,
     /// The entity's last sequence number after the command.
     pub sequence: SequenceNumber,
     /// When the reply expires. A caller may then use its request id for another command.

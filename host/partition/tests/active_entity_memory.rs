@@ -170,6 +170,18 @@ impl StoreReader for EmptyStore {
         Ok(None)
     }
 
+    fn timer_schedule(
+        &self,
+        _: &Address,
+        _: &str,
+    ) -> Result<Option<stead_model::TimerSchedule>, StoreFault> {
+        Ok(None)
+    }
+
+    fn is_deleted_after(&self, _: &Address, _: stead_model::EffectId) -> Result<bool, StoreFault> {
+        Ok(false)
+    }
+
     fn pending_effects(
         &self,
         _: EffectId,

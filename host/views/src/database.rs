@@ -12,7 +12,7 @@ use std::{
 
 use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior, ffi, params};
 use stead_api::{FeedEvent, FeedPage};
-use stead_model::{EntityType, EventNames, FeedPosition, PartitionId, TypeVersion};
+use stead_model::{EntityType, Event, EventNames, FeedPosition, PartitionId, TypeVersion};
 
 use crate::{
     PlantedBug, authorizer,
@@ -355,7 +355,8 @@ impl ViewDatabase {
                 continue;
             };
             let sequence = event.event.sequence.get();
-            if !self.failures.is_empty() {
+            // The rows of an ignored entity must be deleted, too.
+            if !self.failures.is_empty() && event.event.name != Event::DELETED {
                 let failure = self.failures.get(&event.address.to_string());
                 if failure.is_some_and(|failure| failure.sequence <= sequence) {
                     continue;
@@ -406,7 +407,7 @@ impl ViewDatabase {
                 reason,
                 "a view ignores an entity from this event on"
             );
-            self.failures.insert(entity, Failure { sequence, event, reason });
+            self.failures.entry(entity).or_insert(Failure { sequence, event, reason });
             // SQLite does this after some errors. What follows would be committed event by event.
             if transaction.is_autocommit() {
                 return Ok(Applied::RolledBack);

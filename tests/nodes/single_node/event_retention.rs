@@ -78,7 +78,7 @@ async fn deleted_entity_restarts_empty_and_keeps_its_sequence() {
     }
     check(&node, 5, 0).await;
     let listed = node.admin_get_json("/types/recorder/entities").await;
-    assert_eq!(listed["entities"], json!(["kept", "purged"]));
+    assert_eq!(listed["entities"], json!([]), "deleted entities are not listed");
 }
 
 #[tokio::test(flavor = "multi_thread")]

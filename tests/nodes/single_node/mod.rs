@@ -10,6 +10,7 @@ mod deployment_validation;
 mod dev_mode;
 mod disk_corruption;
 mod disk_full;
+mod entity_lifecycle;
 mod event_readers;
 mod event_retention;
 mod event_stream;

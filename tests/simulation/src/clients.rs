@@ -26,6 +26,9 @@ const RESPONSE_GRACE_MS: u64 = 300;
 /// The longest delay between attempts.
 const RETRY_DELAY_MS_MAX: u64 = 400;
 
+/// The code of the rejection that replaces the earlier answers of a purged entity.
+pub(crate) const PURGED: &str = "entity-purged";
+
 /// A command or query of a client.
 #[derive(Clone)]
 pub struct Operation {
@@ -209,7 +212,8 @@ impl Clients {
             19 => "cancel-timer",
             20 | 21 => "announce",
             12 => "look",
-            13 => "refuse",
+            13 if self.random.one_in(3) => "refuse",
+            13 => "try",
             14 if self.random.one_in(3) => "end",
             14 if self.random.one_in(2) => "purge",
             17 if self.random.one_in(3) => TRAP,
@@ -301,6 +305,13 @@ impl Clients {
         }
         match response {
             Ok(result) => self.complete(now, client, &operation, result, properties),
+            Err(CallError::Rejected(rejection)) if rejection.code == PURGED => {
+                self.complete(now, client, &operation, OperationResult::Unknown, properties);
+            }
+            // As if the rejection had not arrived.
+            Err(CallError::Rejected(_)) if !operation.is_sent_once && self.random.one_in(2) => {
+                self.retry(now, client, operation, properties);
+            }
             Err(CallError::Rejected(rejection)) => {
                 let result = OperationResult::State(rejection.message);
                 self.complete(now, client, &operation, result, properties);

@@ -94,8 +94,7 @@ fn run_member_tasks(world: &World, machine: MachineId, has_returned: bool) {
     let Some(running) = world.machines.get(machine).and_then(|state| state.running.as_ref()) else {
         return;
     };
-    let (node, level) = (Arc::clone(&running.node), running.node.core.follow_level());
-    running.spawn(async move { _ = level.await });
+    let node = Arc::clone(&running.node);
     running.spawn(async move {
         while !node.core.type_sync.is_synced() {
             tokio::time::sleep(Duration::from_millis(100)).await;

@@ -259,6 +259,8 @@ impl RunningNode {
         for task in core.tasks() {
             runtime.spawn(task);
         }
+        let level = core.follow_level();
+        runtime.spawn(async move { _ = level.await });
         let controller = Arc::clone(&core.controller);
         runtime.spawn(async move { controller.run().await });
         let reported = Mutex::default();

@@ -47,6 +47,8 @@ impl PlantedBug {
         (Self::Engine(EngineBug::EventSkippedAfterFailover), "event-skipped-after-failover"),
         (Self::Engine(EngineBug::ParkedEventsSent), "parked-events-sent"),
         (Self::Engine(EngineBug::PredecessorIgnored), "predecessor-ignored"),
+        (Self::Engine(EngineBug::LateResponsesHandled), "late-responses-handled"),
+        (Self::Engine(EngineBug::StoredRejectionsIgnored), "stored-rejections-ignored"),
         (Self::Cluster(ClusterBug::RefusedRetryIsFinal), "refused-retry-is-final"),
     ];
 

@@ -198,7 +198,10 @@ impl World {
                     }
                     let Some(id) = &operation.request_id else { continue };
                     let reply = store.reply(&operation.address, id).ok().flatten();
-                    let reply = reply.as_ref().map(|reply| reply.reply.as_slice());
+                    let reply = reply
+                        .as_ref()
+                        .filter(|reply| reply.rejection.is_none())
+                        .map(|reply| reply.reply.as_slice());
                     let observation = Observation::StoredReply { machine, operation, reply };
                     self.properties.observe(&observation);
                 }
@@ -366,13 +369,18 @@ impl World {
 }
 
 /// Reads the events of a feed in small pages.
-fn read_feed(store: &StoreReader) -> Vec<(Address, SequenceNumber)> {
+fn read_feed(store: &StoreReader) -> Vec<(Address, Option<SequenceNumber>)> {
     let (mut events, mut after) = (Vec::new(), FeedPosition::default());
     while let Ok(Some(page)) =
         store.feed(after, &FeedFilter::default(), FeedLimits::new(7, 1 << 20))
     {
         let is_end = page.is_last && page.events.is_empty();
-        events.extend(page.events.into_iter().map(|event| (event.address, event.event.sequence)));
+        events.extend(page.events.into_iter().map(|read| {
+            (
+                read.address,
+                (read.event.name != stead_model::Event::DELETED).then_some(read.event.sequence),
+            )
+        }));
         if is_end {
             break;
         }

@@ -6,7 +6,7 @@ use stead_model::{Effect, Event, Lifecycle, Message, Outcome, Rejection, Timer};
 /// The type's name.
 pub const TYPE: &str = "thing";
 /// The type's commands.
-pub const COMMANDS: [&str; 13] = [
+pub const COMMANDS: [&str; 14] = [
     "put",
     "many",
     "send",
@@ -16,6 +16,7 @@ pub const COMMANDS: [&str; 13] = [
     "cancel-timer",
     "look",
     "refuse",
+    "try",
     "end",
     "purge",
     TRAP,
@@ -72,7 +73,8 @@ impl State {
             "put" | "send" | "announce" | "set-timer" | "cancel-timer" => 1,
             "many" => 1 + body.len() as u64 % 5,
             RECEIVE if self.count % 4 != 3 => 1,
-            "refuse" | RECEIVE | TRAP => {
+            "try" if self.count.is_multiple_of(2) => 1,
+            "refuse" | "try" | RECEIVE | TRAP => {
                 return Err(Rejection {
                     status: 422,
                     code: "refused".into(),
@@ -118,7 +120,7 @@ fn effect(command: &str, body: &str) -> Option<Effect> {
     let respond_with = if number.is_multiple_of(2) { r#""respond-with": "put","# } else { "" };
     let (to, timer, delay_ms) = (number / 2 % 3, number % 2, number * 37 % 3_000);
     let (kind, body) = match command {
-        "send" => (
+        "send" | "end" | "purge" => (
             Message::KIND,
             format!(
                 r#"{{{respond_with} "to": "{TYPE}/e{to}", "command": "put", "body": "sent {number}"}}"#

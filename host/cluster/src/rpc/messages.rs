@@ -16,7 +16,7 @@ use stead_api::{
 use stead_consensus::GroupStatus;
 use stead_model::{
     Address, Command, ComponentHash, EffectId, EntityId, EntityType, EntryId, LogIndex, NodeId,
-    PartitionId, Query, RequestId, SequenceNumber, SubscriptionId, Term, TraceId,
+    PartitionId, Query, RequestId, SequenceNumber, SubscriptionId, Term, TimerFailure, TraceId,
 };
 use stead_node::TypeChange;
 use stead_placement::Step;
@@ -139,6 +139,12 @@ pub enum Request {
     SubscriptionProblems,
     /// Keep the header `tracestate` of some traces, and handle an encoded request that belongs to them.
     WithTraceStates { states: Vec<(TraceId, String)>, request: Bytes },
+
+    // Since `FormatLevel::DELETIONS`:
+    /// Replace an entity's snapshot by one that is computed from all its events.
+    DiscardSnapshot(Address),
+    /// Return an entity's timers whose commands have failed.
+    TimerFailures(Address),
 }
 
 /// The response to a request of the corresponding kind.
@@ -197,6 +203,8 @@ pub enum Response {
     NodeDetails(NodeHealth, NodeDetails),
     ViewCopy(CopyPart),
     SubscriptionProblems(ProblemsBySubscription),
+    SnapshotDiscarded(Result<bool, CallError>),
+    TimerFailures(Result<Vec<TimerFailure>, CallError>),
 }
 
 /// A part of a component.

@@ -183,6 +183,14 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
                 async move { Response::SnapshotTaken(self.entities.take_snapshot(address).await) }
                     .boxed()
             }
+            Request::DiscardSnapshot(address) => async move {
+                Response::SnapshotDiscarded(self.entities.discard_snapshot(address).await)
+            }
+            .boxed(),
+            Request::TimerFailures(address) => async move {
+                Response::TimerFailures(self.entities.partitions.timer_failures(address).await)
+            }
+            .boxed(),
             Request::EntityStatus(address) => {
                 async move { Response::EntityStatus(self.entities.entity_status(address).await) }
                     .boxed()

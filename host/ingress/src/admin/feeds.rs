@@ -9,7 +9,7 @@ use axum::{
 use http::{StatusCode, header::CONTENT_TYPE};
 use serde::Deserialize;
 use stead_api::{CallError, FeedEvent, FeedPage, FeedQuery};
-use stead_model::{AddressError, EntityType, FeedPosition, FeedPositionError, PartitionId};
+use stead_model::{AddressError, EntityType, Event, FeedPosition, FeedPositionError, PartitionId};
 
 use super::{
     AdminInner, AdminState,
@@ -37,6 +37,9 @@ pub struct Selection {
     /// Whether to stream events as they are committed, instead of returning a page.
     #[serde(default)]
     follow: bool,
+    /// Whether to include deletions. They repeat sequence numbers, which other clients may not expect.
+    #[serde(default)]
+    deletions: bool,
 }
 
 /// `GET /partitions/{partition}/events`.
@@ -73,12 +76,22 @@ pub async fn list(
         if is_lost(&admin.service.feed(probe).await) {
             return Err(position_lost(query.after));
         }
-        return event_stream::follow(admin, FollowedFeed { query }).await;
+        return event_stream::follow(
+            admin,
+            FollowedFeed { query, has_deletions: selection.deletions },
+        )
+        .await;
     }
     let after = query.after;
     let page = admin.service.feed(query).await.map_err(|error| admin.call_problem(error))?;
-    let json = page_json(&admin, &page.ok_or_else(|| position_lost(after))?);
+    let page = page.ok_or_else(|| position_lost(after))?;
+    let json = page_json(&admin, &select(page, selection.deletions));
     Ok(([(CONTENT_TYPE, "application/json")], json).into_response())
+}
+
+fn select(mut page: FeedPage, has_deletions: bool) -> FeedPage {
+    page.events.retain(|event| has_deletions || event.event.name != Event::DELETED);
+    page
 }
 
 fn position(text: Option<&str>) -> AdminResult<FeedPosition> {
@@ -150,13 +163,14 @@ impl<'a> FeedWriter<'a> {
 /// A feed that a client follows.
 struct FollowedFeed {
     query: FeedQuery,
+    has_deletions: bool,
 }
 
 impl EventSource for FollowedFeed {
     async fn read(&mut self, admin: &AdminInner) -> Result<Vec<u8>, CallError> {
         let page = admin.service.feed(self.query.clone()).await?;
         let lost = || CallError::unavailable("the last event was lost with a quorum");
-        let page = page.ok_or_else(lost)?;
+        let page = select(page.ok_or_else(lost)?, self.has_deletions);
         self.query.after = page.position;
         if page.events.is_empty() && !page.is_last {
             // A heartbeat, because the search for matching events may take long.

@@ -139,7 +139,10 @@ fn router(admin: AdminState) -> Router {
         .route("/types/{type}/entities", get(entities::list))
         .route("/entities/{type}/{id}", get(entities::show))
         .route("/entities/{type}/{id}/events", get(events::list))
-        .route("/entities/{type}/{id}/snapshot", get(snapshots::show).post(snapshots::take))
+        .route(
+            "/entities/{type}/{id}/snapshot",
+            get(snapshots::show).post(snapshots::take).delete(snapshots::discard),
+        )
         .route("/partitions/{partition}/events", get(feeds::list))
         .route("/traces/{id}", get(traces::show))
         .route("/dead-letters", get(dead_letters::list))
@@ -182,7 +185,7 @@ async fn unknown_route(uri: http::Uri) -> Problem {
                     "GET /types/{type}/entities",
                     "GET /entities/{type}/{id}",
                     "GET /entities/{type}/{id}/events",
-                    "GET, POST /entities/{type}/{id}/snapshot",
+                    "GET, POST, DELETE /entities/{type}/{id}/snapshot",
                     "GET /entities/{type}/{id}/timers",
                     "GET /partitions/{partition}/events",
                     "GET /traces/{id}",

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use stead_api::{DeployedType, SourceField, ViewStatus};
 use stead_model::{
-    DeployedSubscription, Destination, EventKind, EventNames, Subscription, SubscriptionId,
+    DeployedSubscription, Destination, Event, EventKind, EventNames, Subscription, SubscriptionId,
 };
 use stead_schemas::{Shape, compatibility, event_fields};
 
@@ -87,7 +87,7 @@ impl<'a> Types<'a> {
         let deployed =
             deployed.ok_or_else(|| warning(format!("the type {source} is not deployed")))?;
         let unknown = || warning(format!("`stead ls {source}` lists no such event"));
-        kind_of(deployed, name).ok_or_else(|| unknown().filter(|_| !name.starts_with('@')))
+        kind_of(deployed, name).ok_or_else(|| unknown().filter(|_| name != Event::DELETED))
     }
 
     fn unread_alias(self, view: &ViewStatus, event: &str) -> Option<String> {

@@ -22,12 +22,25 @@ pub async fn show(
     let found = admin.service.snapshot(address.clone()).await;
     match found.map_err(|error| admin.call_problem(error))? {
         Some(snapshot) => Ok(view(&admin, &address, &snapshot)),
-        None => Err(Problem::new(
-            StatusCode::NOT_FOUND,
-            "no-snapshot",
-            format!("{address} has no stored snapshot; send a POST to this path to take one"),
-        )),
+        None => Err(no_snapshot(&address)),
     }
+}
+
+/// `DELETE /entities/{type}/{id}/snapshot`: replaces the snapshot by one that is computed from all events.
+pub async fn discard(
+    State(admin): State<AdminState>,
+    PathAddress(address): PathAddress,
+) -> AdminResult<StatusCode> {
+    let result = admin.service.discard_snapshot(address.clone()).await;
+    match result.map_err(|error| admin.call_problem(error))? {
+        true => Ok(StatusCode::NO_CONTENT),
+        false => Err(no_snapshot(&address)),
+    }
+}
+
+fn no_snapshot(address: &Address) -> Problem {
+    let detail = format!("{address} has no stored snapshot; send a POST to this path to take one");
+    Problem::new(StatusCode::NOT_FOUND, "no-snapshot", detail)
 }
 
 /// `POST /entities/{type}/{id}/snapshot`: takes a snapshot.

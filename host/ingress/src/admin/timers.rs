@@ -6,7 +6,7 @@ use axum::{
 };
 use http::StatusCode;
 use serde::Serialize;
-use stead_api::EntityTimer;
+use stead_api::TimerReport;
 
 use super::{
     AdminState,
@@ -17,7 +17,7 @@ use crate::problem::Problem;
 /// The response to a listing.
 #[derive(Serialize)]
 pub struct TimerList {
-    timers: Vec<EntityTimer>,
+    timers: Vec<TimerReport>,
 }
 
 /// `GET /entities/{type}/{id}/timers`: the timers that are set, by name.
@@ -25,8 +25,15 @@ pub async fn list(
     State(admin): State<AdminState>,
     PathAddress(address): PathAddress,
 ) -> AdminResult<Json<TimerList>> {
-    let timers = admin.service.timers(address).await;
-    Ok(Json(TimerList { timers: timers.map_err(|error| admin.call_problem(error))? }))
+    let service = &admin.service;
+    let found = tokio::try_join!(service.timers(address.clone()), service.timer_failures(address));
+    let (timers, failures) = found.map_err(|error| admin.call_problem(error))?;
+    let reports = timers.into_iter().map(|timer| {
+        let failure = failures.iter().find(|one| (&*one.name, one.due) == (&timer.name, timer.due));
+        let last_error = failure.map(|failure| failure.last_error.to_string());
+        TimerReport { timer, failures: failure.map_or(0, |failure| failure.failures), last_error }
+    });
+    Ok(Json(TimerList { timers: reports.collect() }))
 }
 
 /// `DELETE /entities/{type}/{id}/timers/{name}`: cancels a timer.

@@ -3,13 +3,15 @@
 use serde::{Deserialize, Serialize};
 use stead_model::{
     Effect, EffectId, Entry, EntryId, Event, EventMessage, Item, Lifecycle, LogIndex, OutcomeItem,
-    PartitionId, RequestDigest, SequenceNumber, SnapshotItem, Term, TimestampMs, TypeVersion,
+    PartitionId, RejectionItem, RequestDigest, SequenceNumber, SnapshotItem, Term, TimestampMs,
+    TypeVersion,
 };
 
 use super::{
     Bytes, Bytes16, DecodeError,
     cause::{CauseRecord, TraceRecord},
     ids::{AddressRecord, CursorRecord, EntryPlaceRecord, StreamRecord},
+    store::RejectionRecord,
 };
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -56,6 +58,22 @@ enum ItemRecord<'a> {
         cursor: CursorRecord,
         #[serde(borrow)]
         messages: Vec<EventMessageRecord<'a>>,
+    },
+    DeletionMark,
+    Rejection {
+        #[serde(borrow)]
+        address: AddressRecord<'a>,
+        key: &'a str,
+        digest: Bytes16,
+        expires: u64,
+        #[serde(borrow)]
+        rejection: RejectionRecord<'a>,
+    },
+    TimerDue {
+        #[serde(borrow)]
+        address: AddressRecord<'a>,
+        name: &'a str,
+        due: Option<u64>,
     },
 }
 
@@ -178,6 +196,17 @@ fn item_record(item: &Item) -> ItemRecord<'_> {
             cursor: (*cursor).into(),
             messages: messages.iter().map(event_message_record).collect(),
         },
+        Item::DeletionMark => ItemRecord::DeletionMark,
+        Item::Rejection(item) => ItemRecord::Rejection {
+            address: (&item.address).into(),
+            key: &item.key,
+            digest: item.digest.0.into(),
+            expires: item.expires_at.get(),
+            rejection: (&item.rejection).into(),
+        },
+        Item::TimerDue { address, name, due } => {
+            ItemRecord::TimerDue { address: address.into(), name, due: due.map(TimestampMs::get) }
+        }
     }
 }
 
@@ -280,6 +309,21 @@ fn item_of(record: ItemRecord<'_>) -> Result<Item, DecodeError> {
             subscription: subscription.into(),
             cursor: cursor.into(),
             messages: messages.into_iter().map(event_message).collect::<Result<_, _>>()?,
+        },
+        ItemRecord::DeletionMark => Item::DeletionMark,
+        ItemRecord::Rejection { address, key, digest, expires, rejection } => {
+            Item::Rejection(RejectionItem {
+                address: address.try_into()?,
+                key: key.into(),
+                digest: RequestDigest(digest.into()),
+                expires_at: TimestampMs(expires),
+                rejection: rejection.into(),
+            })
+        }
+        ItemRecord::TimerDue { address, name, due } => Item::TimerDue {
+            address: address.try_into()?,
+            name: name.into(),
+            due: due.map(TimestampMs),
         },
     })
 }

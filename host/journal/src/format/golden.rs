@@ -15,7 +15,7 @@ use stead_model::{
 };
 
 use super::{
-    Bytes, Kind,
+    Bytes, Extension, Kind,
     cause::CauseRecord,
     identity,
     ids::{AddressRecord, CursorRecord},
@@ -23,9 +23,9 @@ use super::{
     seal,
     segment::{GroupHeader, SegmentHeader, encode_header},
     store::{
-        BlockChecksumsRow, BlockedQueueRow, DeadLetterRow, EffectRow, EntityRow, EventRow,
-        MembershipRow, OutcomeRow, OutcomesRow, PurgeRow, ReplyRow, SnapshotRow, StateRow,
-        TimerRow,
+        BlockChecksumsRow, BlockedQueueRow, DeadLetterRow, DeletionMark, Deletions, EffectRow,
+        EntityRow, EventRow, MembershipRow, OutcomeRow, OutcomesRow, PurgeRow, RejectionRecord,
+        ReplyDetails, ReplyRow, SnapshotRow, StateRow, TimerRow,
     },
     unseal,
 };
@@ -376,9 +376,21 @@ fn store_rows_match_golden_files() {
         due_checks: 4,
     };
     check_row("row-state", Kind::StoreState, &[], &state);
-    let entity =
-        EntityRow { ordinal: 1_000, last_sequence: 300, deleted_through: 200, first_stored: 128 };
+    let entity = EntityRow {
+        ordinal: 1_000,
+        last_sequence: 300,
+        deleted_through: 200,
+        first_stored: 128,
+        deletions: Extension::default(),
+    };
     check_row("row-entity", Kind::Entity, b"cart\x0042", &entity);
+    let deletions = Extension(Deletions { index: 1 << 40, effects: 300, purges: 2 });
+    check_row(
+        "row-entity-deleted",
+        Kind::Entity,
+        b"cart\x0042",
+        &EntityRow { deletions, ..entity },
+    );
     let event = EventRow {
         entry: 1 << 40,
         at: AT.get(),
@@ -395,7 +407,15 @@ fn store_rows_match_golden_files() {
         sequence: 300,
         expires: AT.get() + 1,
         reply: Bytes(b"reply"),
+        details: Extension::default(),
     };
+    let (code, message, details) =
+        ("sold-out".into(), "It is sold out.".into(), Some(b"[1]".into()));
+    let rejection = stead_model::Rejection { status: 409, code, message, details };
+    check("row-rejection", &seal(Kind::Rejection, &[], &RejectionRecord::from(&rejection)));
+    let details = Extension(ReplyDetails { is_rejection: true, purges: 300 });
+    let rejected = ReplyRow { details, ..reply() };
+    check_row("row-caller-rejection", Kind::CallerReply, b"\0\0\0\0\0\0\0\x01key", &rejected);
     check_row("row-generated-reply", Kind::GeneratedReply, &[3; 24], &reply());
     check_row("row-message-reply", Kind::MessageReply, &[6; 24], &reply());
     check_row("row-completed-stream", Kind::CompletedStream, &[7; 4], &(7, 1 << 40));
@@ -434,8 +454,11 @@ fn store_rows_match_golden_files() {
         at: AT.get(),
         begins_term: true,
         outcomes: vec![outcome(None), outcome(Some("sold-out"))],
+        marks: Extension::default(),
     };
     check_row("row-outcomes", Kind::Outcomes, &[10; 8], &outcomes);
+    let marks = Extension(vec![DeletionMark { outcome: 1, version: 300 }]);
+    check_row("row-outcomes-marked", Kind::Outcomes, &[10; 8], &OutcomesRow { marks, ..outcomes });
     let letter = DeadLetterRow { at: AT.get(), reason: "it traps", effect: Bytes(&[1, 2, 255]) };
     check_row("row-dead-letter", Kind::DeadLetter, &[9; 20], &letter);
     check_row("row-timer", Kind::Timer, b"\0\0\0\0\0\0\0\x01key", &timer);

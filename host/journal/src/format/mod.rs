@@ -7,6 +7,7 @@
 
 pub(crate) mod cause;
 mod entry;
+mod extension;
 #[cfg(test)]
 mod golden;
 pub(crate) mod identity;
@@ -16,6 +17,8 @@ pub(crate) mod segment;
 pub(crate) mod store;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+pub(crate) use self::extension::Extension;
 
 /// The version of all formats.
 pub(crate) const VERSION: u8 = 1;
@@ -58,6 +61,7 @@ pub(crate) enum Kind {
     Subscription = 26,
     BlockedQueue = 27,
     ParkedEvent = 28,
+    Rejection = 29,
     /// Rows that are sent to another node; never on disk.
     Rows = 19,
 }

@@ -1,9 +1,10 @@
 //! The encoding of rows in a partition's store.
 
 use serde::{Deserialize, Serialize};
+use stead_model::Rejection;
 
 use super::{
-    Bytes, Bytes16,
+    Bytes, Bytes16, Extension,
     cause::{CauseRecord, TraceRecord},
     ids::AddressRecord,
 };
@@ -43,6 +44,18 @@ pub(crate) struct EntityRow {
     pub(crate) last_sequence: u64,
     pub(crate) deleted_through: u64,
     pub(crate) first_stored: u64,
+    pub(crate) deletions: Extension<Deletions>,
+}
+
+/// The marked deletions of an entity.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Deletions {
+    /// The log entry of the last deletion.
+    pub(crate) index: u64,
+    /// How many effects that entry has up to the deletion, including those of the deleting outcome.
+    pub(crate) effects: u32,
+    /// How many of the deletions were purges.
+    pub(crate) purges: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -73,6 +86,17 @@ pub(crate) struct OutcomesRow<'a> {
     pub(crate) begins_term: bool,
     #[serde(borrow)]
     pub(crate) outcomes: Vec<OutcomeRow<'a>>,
+    /// Ordered by outcome. A row with marks is never deleted.
+    pub(crate) marks: Extension<Vec<DeletionMark>>,
+}
+
+/// An outcome whose deletion the feed shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DeletionMark {
+    /// The position among the entry's outcomes, from 0.
+    pub(crate) outcome: u32,
+    /// The version of the type that has deleted the entity.
+    pub(crate) version: u32,
 }
 
 /// An outcome, without the content of its events and effects.
@@ -103,6 +127,39 @@ pub(crate) struct ReplyRow<'a> {
     pub(crate) expires: u64,
     #[serde(borrow)]
     pub(crate) reply: Bytes<'a>,
+    pub(crate) details: Extension<ReplyDetails>,
+}
+
+/// What else is known about the answer under a caller's key.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReplyDetails {
+    /// The reply is a sealed [`RejectionRecord`].
+    pub(crate) is_rejection: bool,
+    /// The entity's purges so far. After a further one, the answer is forgotten.
+    pub(crate) purges: u64,
+}
+
+/// A rejection, in log entries and stores.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RejectionRecord<'a> {
+    status: u16,
+    code: &'a str,
+    message: &'a str,
+    #[serde(borrow)]
+    details: Option<Bytes<'a>>,
+}
+
+impl<'a> From<&'a Rejection> for RejectionRecord<'a> {
+    fn from(Rejection { status, code, message, details }: &'a Rejection) -> Self {
+        Self { status: *status, code, message, details: details.as_deref().map(Bytes) }
+    }
+}
+
+impl From<RejectionRecord<'_>> for Rejection {
+    fn from(RejectionRecord { status, code, message, details }: RejectionRecord<'_>) -> Self {
+        let details = details.map(|details| details.0.to_vec());
+        Self { status, code: code.into(), message: message.into(), details }
+    }
 }
 
 /// An effect that isn't completed.

@@ -3,7 +3,7 @@
 //! The store applies entries in batches, and not at all during a checkpoint. A reader that has read all older events doesn't
 //! wait for the store, and doesn't force it to apply small batches.
 
-use stead_model::{Entry, FeedPosition, Item, Lifecycle, OutcomeItem, SequenceNumber};
+use stead_model::{Entry, FeedPosition, Item, Lifecycle};
 
 use super::PartitionLog;
 use crate::store::{CausingCommand, FeedEvent, FeedFilter, FeedLimits, FeedPage, StoredEvent};
@@ -45,6 +45,9 @@ fn drops_events(entry: &Entry) -> bool {
         | Item::DeferredResult { .. }
         | Item::DeadLetter { .. }
         | Item::ResolvedDeadLetter { .. }
+        | Item::DeletionMark
+        | Item::Rejection(_)
+        | Item::TimerDue { .. }
         | Item::SubscribedEvents { .. } => false,
     })
 }
@@ -59,9 +62,9 @@ fn read<'a>(
     let (mut page, mut bytes) = (FeedPage { position: after, ..FeedPage::default() }, 0);
     for entry in entries {
         let mut position = FeedPosition { entry: entry.id(), number: 0 };
-        for outcome in outcomes(entry) {
+        for (outcome, is_marked) in Item::outcomes(&entry.items) {
             let is_selected = filter.accepts(outcome.address.entity_type.as_str());
-            for (event, sequence) in outcome.events.iter().zip(outcome.first_sequence.get()..) {
+            for (sequence, event) in outcome.feed_events(is_marked) {
                 position.number += 1;
                 if !is_selected || position <= after {
                     continue;
@@ -72,7 +75,7 @@ fn read<'a>(
                 }
                 let (request_id, cause) = (outcome.request_id.clone(), outcome.cause.clone());
                 let event = StoredEvent {
-                    sequence: SequenceNumber(sequence),
+                    sequence,
                     at: entry.appended_at,
                     version: outcome.version,
                     name: event.name.clone(),
@@ -84,17 +87,10 @@ fn read<'a>(
             }
         }
         // As in the store, a page ends only at an entry that has outcomes or begins a term.
-        if outcomes(entry).next().is_some() || entry.term != page.position.entry.term {
+        if Item::outcomes(&entry.items).next().is_some() || entry.term != page.position.entry.term {
             // A caller's position may be past the last event of its entry.
             page.position = position.max(after);
         }
     }
     FeedPage { is_last: true, ..page }
-}
-
-fn outcomes(entry: &Entry) -> impl Iterator<Item = &OutcomeItem> {
-    entry.items.iter().filter_map(|item| match item {
-        Item::Outcome(outcome) => Some(outcome),
-        _ => None,
-    })
 }

@@ -15,7 +15,7 @@ use super::{
     tables::{self, EffectKey, TraceKey},
 };
 use crate::format::{
-    Bytes, Kind, seal,
+    Bytes, Extension, Kind, seal,
     store::{EntityRow, EventRow, PurgeRow, SnapshotRow, StateRow},
     unseal,
 };
@@ -31,7 +31,7 @@ const PURGED_EVENTS_PER_ITEM: u64 = 64;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CachedEntity {
     pub(super) row: EntityRow,
-    last: u64,
+    pub(super) last: u64,
 }
 
 /// What the items of one log entry have requested for event queues.
@@ -133,13 +133,22 @@ impl<'t> ApplyTransaction<'t> {
         }
         let entry_id = entry.id();
         let (mut effects, mut requeued, mut outcomes) = (0, EffectId::FIRST_REQUEUED, Vec::new());
-        for item in &entry.items {
+        for (position, item) in entry.items.iter().enumerate() {
             match item {
                 Item::Outcome(outcome) => {
-                    let ordinal = self.apply_outcome(index, entry.appended_at, outcome)?;
-                    outcomes.push(outcomes::row(ordinal, effects, outcome));
+                    let mut entity = self.apply_outcome(index, entry.appended_at, outcome)?;
+                    outcomes.push(outcomes::row(entity.row.ordinal, effects, outcome));
                     self.add_effects(entry_id, entry.appended_at, &mut effects, outcome)?;
+                    if Item::is_marked(&entry.items, position) {
+                        self.record_deletion(&mut entity, index, effects, outcome)?;
+                    }
+                    // After the deletion, so that a purge doesn't forget its own reply.
+                    self.record_reply(entry.appended_at, &entity, outcome)?;
                 }
+                // Applied with its outcome.
+                Item::DeletionMark => {}
+                Item::Rejection(item) => self.record_rejection(item)?,
+                Item::TimerDue { address, name, due } => self.set_timer_due(address, name, *due)?,
                 Item::Snapshot(snapshot) => self.apply_snapshot(entry.appended_at, snapshot)?,
                 Item::Membership(members) => {
                     self.membership =
@@ -213,7 +222,36 @@ impl<'t> ApplyTransaction<'t> {
         Ok(Some(entity))
     }
 
-    fn put_entity(&mut self, address: &Address, entity: CachedEntity) -> Result<(), StoreError> {
+    /// Loads an entity, and creates its row if it has none.
+    pub(super) fn load_or_add_entity(
+        &mut self,
+        address: &Address,
+    ) -> Result<CachedEntity, StoreError> {
+        if let Some(entity) = self.load_entity(address)? {
+            return Ok(entity);
+        }
+        let entity = self.new_entity();
+        self.put_entity(address, entity)?;
+        Ok(entity)
+    }
+
+    fn new_entity(&mut self) -> CachedEntity {
+        let row = EntityRow {
+            ordinal: self.state.next_ordinal,
+            last_sequence: 0,
+            deleted_through: 0,
+            first_stored: 1,
+            deletions: Extension::default(),
+        };
+        self.state.next_ordinal += 1;
+        CachedEntity { row, last: 0 }
+    }
+
+    pub(super) fn put_entity(
+        &mut self,
+        address: &Address,
+        entity: CachedEntity,
+    ) -> Result<(), StoreError> {
         let key = tables::entity_key(address);
         let row = EntityRow { last_sequence: entity.last, ..entity.row };
         let sealed = seal(Kind::Entity, &key, &row);
@@ -227,19 +265,10 @@ impl<'t> ApplyTransaction<'t> {
         index: LogIndex,
         at: TimestampMs,
         outcome: &OutcomeItem,
-    ) -> Result<u64, StoreError> {
+    ) -> Result<CachedEntity, StoreError> {
         let address = &outcome.address;
         let known = self.load_entity(address)?;
-        let mut entity = match known {
-            Some(entity) => entity,
-            None => {
-                let ordinal = self.state.next_ordinal;
-                self.state.next_ordinal += 1;
-                let row =
-                    EntityRow { ordinal, last_sequence: 0, deleted_through: 0, first_stored: 1 };
-                CachedEntity { row, last: 0 }
-            }
-        };
+        let mut entity = known.unwrap_or_else(|| self.new_entity());
         if outcome.first_sequence.get() != entity.last + 1 {
             let reason = format!(
                 "the next event of {address} is {}, not {}",
@@ -262,7 +291,6 @@ impl<'t> ApplyTransaction<'t> {
             self.bytes += sealed.len() as u64 + 16;
             self.events.insert((ordinal, entity.last), sealed.as_slice())?;
         }
-        self.record_reply(at, ordinal, entity.last, outcome)?;
         if let RequestId::Timer(timer) = &outcome.request_id {
             self.finish_timer(ordinal, timer, at)?;
         }
@@ -274,7 +302,7 @@ impl<'t> ApplyTransaction<'t> {
         } else {
             self.cached_entities.insert(address.clone(), entity);
         }
-        Ok(ordinal)
+        Ok(entity)
     }
 
     fn end_incarnation(

@@ -8,6 +8,7 @@ use stead_model::{
 use super::{
     StoreError,
     apply::ApplyTransaction,
+    deletions::is_deleted_after,
     effects::{self, StoredEffect},
     tables,
 };
@@ -69,7 +70,12 @@ impl ApplyTransaction<'_> {
             true => Some(letter.effect),
             false => dropped_response(&letter.from, &letter.effect),
         };
-
+        // The new id would hide that the request precedes its sender's deletion.
+        let sender = self.load_entity(&letter.from)?;
+        let effect = match sender.is_some_and(|sender| is_deleted_after(&sender.row, id)) {
+            true => effect.and_then(|one| OutgoingRequest::without_response(&letter.from, one)),
+            false => effect,
+        };
         effect.map_or(Ok(()), |effect| {
             self.insert_effect(new_id, &effects::row(&letter.from, letter.trace, &effect))
         })

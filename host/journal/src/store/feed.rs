@@ -1,12 +1,16 @@
-//! The feed: the partition's committed events in the order of the log, over all entities.
+//! The feed: the partition's committed events in the order of the log, over all entities. A marked deletion
+//! follows the events of its outcome, and takes a position like an event.
 
 use std::collections::{BTreeSet, HashMap, hash_map::Entry};
 
 use redb::{ReadOnlyTable, ReadTransaction};
-use stead_model::{Address, EntityType, EntryId, FeedPosition, LogIndex, Term};
+use stead_model::{
+    Address, EntityType, EntryId, Event, FeedPosition, LogIndex, SequenceNumber, Term, TimestampMs,
+    TypeVersion,
+};
 
 use super::{
-    StoreError, outcomes,
+    CausingCommand, StoreError, outcomes,
     reader::{self, StoredEvent},
     tables,
 };
@@ -96,11 +100,13 @@ pub(super) fn read(
         let entry = EntryId { term: Term(row.term), index: LogIndex(index) };
         let is_continued = entry.index == after.entry.index;
         let skipped = if is_continued { after.number } else { 0 };
-        let mut number = 0;
-        for outcome in row.outcomes {
-            let sequences = outcomes::events_of(&outcome);
-            if !filter.accepts(outcome.address.entity_type) || number + outcome.events <= skipped {
-                number += outcome.events;
+        let (mut number, mut marks) = (0, row.marks.0.iter().peekable());
+        for (nth, outcome) in (0..).zip(row.outcomes) {
+            let (sequences, mark) =
+                (outcomes::events_of(&outcome), marks.next_if(|mark| mark.outcome == nth));
+            let end = number + outcome.events + u32::from(mark.is_some());
+            if !filter.accepts(outcome.address.entity_type) || end <= skipped {
+                number = end;
                 continue;
             }
             let ordinal = outcome.ordinal;
@@ -112,7 +118,17 @@ pub(super) fn read(
                     *unknown.insert(row.map_or(0, |row| row.first_stored))
                 }
             };
-            for sequence in sequences {
+            let mut add = |number, event: StoredEvent| {
+                bytes += event.name.len() + event.body.len();
+                if limits.is_exceeded(page.events.len() + 1, bytes) {
+                    return false;
+                }
+                page.position = FeedPosition { entry, number };
+                let (position, address) = (page.position, address.clone());
+                page.events.push(FeedEvent { position, address, event });
+                true
+            };
+            for sequence in sequences.clone() {
                 number += 1;
                 // Dropped events are hidden, and deleted gradually.
                 if number <= skipped || sequence < first_stored {
@@ -120,15 +136,17 @@ pub(super) fn read(
                 }
                 let Some(sealed) = events.get((ordinal, sequence))? else { continue };
                 let event = reader::decode_event(&address, ordinal, sequence, sealed.value())?;
-                let event = reader::stored_event(sequence, &event, Some(cause.clone()));
-                bytes += event.name.len() + event.body.len();
-                if limits.is_exceeded(page.events.len() + 1, bytes) {
+                if !add(number, reader::stored_event(sequence, &event, Some(cause.clone()))) {
                     return Ok(Some(page));
                 }
-                page.position = FeedPosition { entry, number };
-                let (position, address) = (page.position, address.clone());
-                page.events.push(FeedEvent { position, address, event });
             }
+            if let Some(mark) = mark {
+                let (last, at) = (SequenceNumber(sequences.end - 1), TimestampMs(row.at));
+                if !add(end, deletion(last, at, TypeVersion(mark.version), cause)) {
+                    return Ok(Some(page));
+                }
+            }
+            number = end;
         }
         page.position = FeedPosition { entry, number: number.max(skipped) };
     }
@@ -137,13 +155,25 @@ pub(super) fn read(
     Ok(Some(page))
 }
 
+/// What the feed has for a deletion. `sequence` is the entity's last number.
+fn deletion(
+    sequence: SequenceNumber,
+    at: TimestampMs,
+    version: TypeVersion,
+    cause: CausingCommand,
+) -> StoredEvent {
+    let Event { name, body } = Event::deletion();
+    StoredEvent { sequence, at, version, name, body, cause: Some(cause) }
+}
+
 /// The position after the last event.
 fn end(outcomes: &ReadOnlyTable<u64, &'static [u8]>) -> Result<FeedPosition, StoreError> {
     let Some(row) = outcomes.range(0..)?.next_back() else { return Ok(FeedPosition::default()) };
     let (index, sealed) = row?;
     let row = outcomes::decode(index.value(), sealed.value())?;
     let entry = EntryId { term: Term(row.term), index: LogIndex(index.value()) };
-    Ok(FeedPosition { entry, number: row.outcomes.iter().map(|outcome| outcome.events).sum() })
+    let events = row.outcomes.iter().map(|outcome| outcome.events);
+    Ok(FeedPosition { entry, number: events.chain(row.marks.0.iter().map(|_| 1)).sum() })
 }
 
 /// Whether the log has another entry at this index, or will have one.

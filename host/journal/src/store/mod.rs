@@ -33,6 +33,7 @@
 mod apply;
 mod database;
 mod dead_letters;
+mod deletions;
 mod effects;
 mod error;
 mod export;

@@ -2,7 +2,7 @@
 //!
 //! They show the causes of events, the [feed](super::feed) of the partition, and
 //! [traces](super::traces). A row is deleted when no event of its log entry is stored any more, but not
-//! within a day. For each deleted event, and each outcome without events, two old outcomes are checked. So at
+//! within a day, and never if it marks a deletion. For each deleted event, and each outcome without events, two old outcomes are checked. So at
 //! most about half of the old rows are obsolete.
 
 use std::ops::Range;
@@ -14,10 +14,10 @@ use stead_model::{
 
 use super::{StoreError, apply::ApplyTransaction, tables};
 use crate::format::{
-    DecodeError, Kind,
+    DecodeError, Extension, Kind,
     cause::CauseRecord,
     seal,
-    store::{OutcomeRow, OutcomesRow},
+    store::{DeletionMark, OutcomeRow, OutcomesRow},
     unseal,
 };
 
@@ -83,11 +83,11 @@ impl ApplyTransaction<'_> {
             return Ok(());
         }
         let index = entry.index.get();
-        let items = entry.items.iter().filter_map(|item| match item {
-            Item::Outcome(outcome) => Some(outcome),
-            _ => None,
-        });
-        for (position, outcome) in (0..).zip(items) {
+        let mut marks = Vec::new();
+        for (position, (outcome, is_marked)) in (0..).zip(Item::outcomes(&entry.items)) {
+            if is_marked {
+                marks.push(DeletionMark { outcome: position, version: outcome.version.get() });
+            }
             if outcome.events.is_empty() {
                 self.state.due_checks += CHECKS_PER_DELETION;
             }
@@ -98,7 +98,8 @@ impl ApplyTransaction<'_> {
             }
         }
         let (term, at) = (entry.term.get(), entry.appended_at.get());
-        self.insert_outcomes(index, &OutcomesRow { term, at, begins_term, outcomes })
+        let marks = Extension(marks);
+        self.insert_outcomes(index, &OutcomesRow { term, at, begins_term, outcomes, marks })
     }
 
     fn insert_outcomes(&mut self, index: u64, row: &OutcomesRow<'_>) -> Result<(), StoreError> {
@@ -136,7 +137,7 @@ impl ApplyTransaction<'_> {
             checks = checks.saturating_sub(count);
             self.state.due_checks = self.state.due_checks.saturating_sub(count);
             self.state.next_check = index + 1;
-            if !row.outcomes.is_empty() && !self.has_events(&row)? {
+            if !row.outcomes.is_empty() && row.marks.0.is_empty() && !self.has_events(&row)? {
                 self.delete_outcomes(index, row)?;
             }
         }
@@ -155,7 +156,7 @@ impl ApplyTransaction<'_> {
     }
 
     fn delete_outcomes(&mut self, index: u64, row: OutcomesRow<'_>) -> Result<(), StoreError> {
-        let OutcomesRow { term, at, begins_term, outcomes } = row;
+        let OutcomesRow { term, at, begins_term, outcomes, marks } = row;
         for (position, outcome) in (0..).zip(outcomes) {
             let has_effects = outcome.effects > 0;
             let (address, CausingCommand { request_id, cause }) = decode_cause(index, outcome)?;
@@ -164,8 +165,10 @@ impl ApplyTransaction<'_> {
             }
         }
         if begins_term {
-            return self
-                .insert_outcomes(index, &OutcomesRow { term, at, begins_term, outcomes: vec![] });
+            return self.insert_outcomes(
+                index,
+                &OutcomesRow { term, at, begins_term, outcomes: vec![], marks },
+            );
         }
         self.outcomes.remove(index)?;
         Ok(())

@@ -5,14 +5,15 @@ use std::{collections::BTreeMap, sync::Arc};
 use redb::{ReadableDatabase, ReadableTableMetadata};
 use stead_model::{
     Address, EffectId, EntityId, EntityType, Event, EventQueueId, FeedPosition, MessageId,
-    RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, TimerPosition,
-    TimestampMs, TraceId, TypeVersion,
+    Rejection, RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId,
+    TimerPosition, TimestampMs, TraceId, TypeVersion,
 };
 
 use super::{
     CausingCommand, FeedFilter, FeedLimits, FeedPage, Store, StoreError, StoredDeadLetter,
-    StoredEffect, StoredTimer, TracedOutcome, apply::last_sequence, dead_letters, effects, feed,
-    message_replies, outcomes::CauseReader, parked_events, subscriptions, tables, timers, traces,
+    StoredEffect, StoredTimer, TracedOutcome, apply::last_sequence, dead_letters, deletions,
+    effects, feed, message_replies, outcomes::CauseReader, parked_events, replies, subscriptions,
+    tables, timers, traces,
 };
 use crate::{
     JournalError,
@@ -70,8 +71,10 @@ pub struct StoredSnapshot {
 pub struct RecordedReply {
     /// The digest of the request.
     pub digest: RequestDigest,
-    /// The reply.
+    /// The reply. Empty if there is a rejection.
     pub reply: Vec<u8>,
+    /// The answer instead of a reply: the entity has rejected the command, or was purged since.
+    pub rejection: Option<Rejection>,
     /// The entity's last sequence number after the command.
     pub sequence: SequenceNumber,
     /// Until when the reply is retained.
@@ -255,25 +258,35 @@ impl StoreReader {
                 key: format!("{address} {request}"),
                 error,
             };
-            let by_key = |ordinal, key: &str| -> Result<Option<RecordedReply>, StoreError> {
-                let table = read.open_table(tables::CALLER_REPLIES)?;
-                let Some(row) = table.get((ordinal, key))? else { return Ok(None) };
-                let sealed_key = tables::caller_key(ordinal, key);
-                let row = unseal(Kind::CallerReply, &sealed_key, row.value()).map_err(error)?;
-                Ok(Some(recorded_reply(row)))
-            };
-            let (id, ordinal) = match (request, entity_row(read, address)?) {
+            let by_key =
+                |entity: &EntityRow, key: &str| -> Result<Option<RecordedReply>, StoreError> {
+                    let table = read.open_table(tables::CALLER_REPLIES)?;
+                    let Some(row) = table.get((entity.ordinal, key))? else { return Ok(None) };
+                    let sealed_key = tables::caller_key(entity.ordinal, key);
+                    let row = unseal(Kind::CallerReply, &sealed_key, row.value()).map_err(error)?;
+                    let rejection = match request.is_from_caller() {
+                        true => replies::rejection(entity, &row).map_err(error)?,
+                        false => None,
+                    };
+                    Ok(Some(match rejection {
+                        Some(_) => {
+                            RecordedReply { reply: Vec::new(), rejection, ..recorded_reply(row) }
+                        }
+                        None => recorded_reply(row),
+                    }))
+                };
+            let (id, entity) = match (request, entity_row(read, address)?) {
                 // A late copy must not be handled, even if the receiver doesn't exist yet.
                 (RequestId::Message(id), _) => return message_reply(read, *id),
                 (_, None) => return Ok(None),
-                (RequestId::Caller(key), Some(row)) => return by_key(row.ordinal, key),
-                (RequestId::Generated(id), Some(row)) => (*id, row.ordinal),
+                (RequestId::Caller(key), Some(row)) => return by_key(&row, key),
+                (RequestId::Generated(id), Some(row)) => (*id, row),
                 (RequestId::Timer(timer), Some(row)) => {
                     let is_pending = timers::is_pending(read, row.ordinal, timer)?;
                     return Ok((!is_pending).then(unused_reply));
                 }
             };
-            let table = read.open_table(tables::GENERATED_REPLIES)?;
+            let (table, ordinal) = (read.open_table(tables::GENERATED_REPLIES)?, entity.ordinal);
             let by_id = match table.get((id, ordinal))? {
                 Some(row) => {
                     let sealed_key = tables::generated_key(id, ordinal);
@@ -284,12 +297,13 @@ impl StoreReader {
                 None => None,
             };
             // A reply under an id with a skewed time is stored like one under a caller's key.
-            let by_text = by_key(ordinal, &request.to_string())?;
+            let by_text = by_key(&entity, &request.to_string())?;
             Ok(by_id.into_iter().chain(by_text).max_by_key(|reply| reply.expires))
         })
     }
 
-    /// The ids of a type's entities after an id, in order.
+    /// The ids of a type's entities after an id, in order. An entity counts if it has a timer, or events since its
+    /// last deletion.
     ///
     /// # Errors
     /// As [`Self::entity`].
@@ -313,9 +327,19 @@ impl StoreReader {
         }
         self.read(|read| {
             let table = read.open_table(tables::ENTITIES)?;
+            let events = read.open_table(tables::EVENTS)?;
             let mut ids = Vec::new();
-            for row in table.range(from.as_slice()..end.as_slice())?.take(count_max) {
-                let key = row?.0;
+            for row in table.range(from.as_slice()..end.as_slice())? {
+                if ids.len() >= count_max {
+                    break;
+                }
+                let (key, sealed) = row?;
+                let row = decode_entity(key.value(), sealed.value())?;
+                let has_events = row.last_sequence > row.deleted_through
+                    || last_sequence(&events, &row)? > row.deleted_through;
+                if !has_events && timers::of_entity(read, row.ordinal, 1)?.is_empty() {
+                    continue;
+                }
                 let id = key.value().get(prefix..).and_then(|id| std::str::from_utf8(id).ok());
                 let id = id.and_then(|id| EntityId::new(id).ok());
                 ids.push(id.ok_or_else(|| StoreError::Corrupted {
@@ -436,14 +460,33 @@ impl StoreReader {
         })
     }
 
-    /// Whether an entity has a timer with this name.
+    /// Whether an entity has a marked deletion after it requested an effect.
     ///
     /// # Errors
     /// As [`Self::entity`].
-    pub fn has_timer(&self, address: &Address, name: &str) -> Result<bool, JournalError> {
+    pub fn is_deleted_after(
+        &self,
+        address: &Address,
+        effect: EffectId,
+    ) -> Result<bool, JournalError> {
+        self.read(|read| {
+            Ok(entity_row(read, address)?
+                .is_some_and(|row| deletions::is_deleted_after(&row, effect)))
+        })
+    }
+
+    /// The entity's timer with this name.
+    ///
+    /// # Errors
+    /// As [`Self::entity`].
+    pub fn timer(
+        &self,
+        address: &Address,
+        name: &str,
+    ) -> Result<Option<StoredTimer>, JournalError> {
         self.read(|read| match entity_row(read, address)? {
-            Some(row) => timers::exists(read, row.ordinal, name),
-            None => Ok(false),
+            Some(row) => timers::get(read, row.ordinal, name),
+            None => Ok(None),
         })
     }
 
@@ -516,6 +559,7 @@ fn unused_reply() -> RecordedReply {
     RecordedReply {
         digest: RequestDigest(0),
         reply: Vec::new(),
+        rejection: None,
         sequence: SequenceNumber(0),
         expires: TimestampMs(0),
     }
@@ -525,6 +569,7 @@ fn recorded_reply(row: ReplyRow<'_>) -> RecordedReply {
     RecordedReply {
         digest: RequestDigest(row.digest.into()),
         reply: row.reply.0.to_vec(),
+        rejection: None,
         sequence: SequenceNumber(row.sequence),
         expires: TimestampMs(row.expires),
     }
@@ -536,10 +581,13 @@ pub(super) fn entity_row(
 ) -> Result<Option<EntityRow>, StoreError> {
     let key = tables::entity_key(address);
     let table = read.open_table(tables::ENTITIES)?;
-    let Some(row) = table.get(key.as_slice())? else { return Ok(None) };
-    unseal(Kind::Entity, &key, row.value()).map(Some).map_err(|error| StoreError::Decode {
+    table.get(key.as_slice())?.map(|row| decode_entity(&key, row.value())).transpose()
+}
+
+fn decode_entity(key: &[u8], sealed: &[u8]) -> Result<EntityRow, StoreError> {
+    unseal(Kind::Entity, key, sealed).map_err(|error| StoreError::Decode {
         table: "entities",
-        key: address.to_string(),
+        key: String::from_utf8_lossy(key).replacen('\0', "/", 1),
         error,
     })
 }

@@ -1,10 +1,20 @@
 //! Records replies for retries, and deletes expired ones.
 
 use redb::{ReadableTable, ReadableTableMetadata};
-use stead_model::{OutcomeItem, RequestId, TimestampMs};
+use stead_model::{
+    Message, MessageId, OutcomeItem, Rejection, RejectionItem, RequestId, Sender, TimestampMs,
+};
 
-use super::{StoreError, apply::ApplyTransaction, tables};
-use crate::format::{Bytes, Kind, seal, store::ReplyRow, unseal};
+use super::{
+    StoreError,
+    apply::{ApplyTransaction, CachedEntity},
+    effects, tables,
+};
+use crate::format::{
+    Bytes, DecodeError, Extension, Kind, seal,
+    store::{EntityRow, RejectionRecord, ReplyDetails, ReplyRow},
+    unseal,
+};
 
 /// How many expired replies are deleted for each item of an entry, at most.
 const EXPIRED_REPLIES_PER_ITEM: usize = 4;
@@ -25,19 +35,23 @@ impl ApplyTransaction<'_> {
     pub(super) fn record_reply(
         &mut self,
         at: TimestampMs,
-        ordinal: u64,
-        sequence: u64,
+        entity: &CachedEntity,
         outcome: &OutcomeItem,
     ) -> Result<(), StoreError> {
+        let (ordinal, purges) = (entity.row.ordinal, entity.row.deletions.0.purges);
         let row = ReplyRow {
             ordinal,
             digest: outcome.digest.0.into(),
-            sequence,
+            sequence: entity.last,
             expires: outcome.reply_expires_at.get(),
             reply: Bytes(&outcome.reply),
+            details: Extension::default(),
         };
         match &outcome.request_id {
-            RequestId::Caller(key) => self.record_caller_reply(ordinal, key, &row, row.expires)?,
+            RequestId::Caller(key) => {
+                let details = Extension(ReplyDetails { is_rejection: false, purges });
+                self.record_caller_reply(ordinal, key, &ReplyRow { details, ..row }, row.expires)?;
+            }
             RequestId::Generated(id)
                 if generated_at(*id).abs_diff(at.get()) > GENERATED_ID_SKEW_MS =>
             {
@@ -49,11 +63,51 @@ impl ApplyTransaction<'_> {
                 self.bytes += sealed.len() as u64 + 32;
                 self.generated_replies.insert((*id, ordinal), sealed.as_slice())?;
             }
-            RequestId::Message(id) => self.record_message_reply(*id, &row)?,
+            RequestId::Message(id) => {
+                self.record_message_reply(*id, &row)?;
+                if purges > 0 && outcome.cause.sender == Sender::Client {
+                    self.renew_acceptance(ordinal, *id, purges)?;
+                }
+            }
             // The timer's row shows whether the command is still due.
             RequestId::Timer(_) => {}
         }
         Ok(())
+    }
+
+    /// Records a rejection under a caller's key.
+    pub(super) fn record_rejection(&mut self, item: &RejectionItem) -> Result<(), StoreError> {
+        let entity = self.load_or_add_entity(&item.address)?;
+        let rejection = seal(Kind::Rejection, &[], &RejectionRecord::from(&item.rejection));
+        let purges = entity.row.deletions.0.purges;
+        let row = ReplyRow {
+            ordinal: entity.row.ordinal,
+            digest: item.digest.0.into(),
+            sequence: entity.last,
+            expires: item.expires_at.get(),
+            reply: Bytes(&rejection),
+            details: Extension(ReplyDetails { is_rejection: true, purges }),
+        };
+        self.record_caller_reply(row.ordinal, &item.key, &row, row.expires)
+    }
+
+    /// A deferred command was handled. Only a later purge forgets its result, even if one has followed its acceptance.
+    fn renew_acceptance(
+        &mut self,
+        ordinal: u64,
+        id: MessageId,
+        purges: u64,
+    ) -> Result<(), StoreError> {
+        let effect = self.effects.get(tables::effect_key(id.effect))?;
+        let effect = effect.map(|row| effects::decode(id.effect, row.value())).transpose()?;
+        let message = effect.and_then(|stored| Message::parse(&stored.effect.body).ok());
+        let request = message.and_then(|message| RequestId::parse(&message.deferred_id?).ok());
+        let Some(key) = request.map(|id| id.deferred().to_string()) else { return Ok(()) };
+        let accepted = self.caller_replies.get((ordinal, key.as_str()))?;
+        let Some(sealed) = accepted.map(|row| row.value().to_vec()) else { return Ok(()) };
+        let mut row = decode(Kind::CallerReply, &tables::caller_key(ordinal, &key), &sealed)?;
+        row.details.0.purges = purges;
+        self.record_caller_reply(ordinal, &key, &row, row.expires)
     }
 
     /// Replaces the reply to an accepted command by its result.
@@ -147,6 +201,28 @@ impl ApplyTransaction<'_> {
         }
         Ok(())
     }
+}
+
+/// The rejection that a retry under a caller's key gets, if it doesn't get the reply.
+///
+/// A purge forgets what earlier answers said, but not that their commands were handled: a retry must not revive the entity.
+pub(super) fn rejection(
+    entity: &EntityRow,
+    row: &ReplyRow<'_>,
+) -> Result<Option<Rejection>, DecodeError> {
+    let details = row.details.0;
+    if details.purges < entity.deletions.0.purges && !row.reply.0.is_empty() {
+        let message =
+            "The command was answered before. The answer was forgotten when the entity was purged.";
+        return Ok(Some(Rejection {
+            status: 410,
+            code: "entity-purged".into(),
+            message: message.into(),
+            details: None,
+        }));
+    }
+    let decode = || unseal::<RejectionRecord<'_>>(Kind::Rejection, &[], row.reply.0);
+    details.is_rejection.then(|| decode().map(Rejection::from)).transpose()
 }
 
 fn decode<'a>(kind: Kind, key: &[u8], row: &'a [u8]) -> Result<ReplyRow<'a>, StoreError> {

@@ -9,6 +9,9 @@ use stead_model::{
 use super::{StoreError, apply::ApplyTransaction, tables};
 use crate::format::{Bytes, DecodeError, Kind, seal, store::TimerRow, unseal};
 
+/// The due time of a timer with a time zone, until the item with its due time is applied in the same entry.
+const UNSCHEDULED: TimestampMs = TimestampMs(u64::MAX);
+
 /// A timer that isn't due yet, or whose command was not handled yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredTimer {
@@ -46,7 +49,9 @@ impl ApplyTransaction<'_> {
             && let Ok(timer) = Timer::parse(&effect.body)
         {
             self.remove_timer(ordinal, &timer.name)?;
-            let Some(due) = timer.first_due(now) else { return Ok(()) };
+            let due =
+                timer.zoned_cron().map_or_else(|| timer.first_due(now), |_| Some(UNSCHEDULED));
+            let Some(due) = due else { return Ok(()) };
             let (every, cron) = match &timer.schedule {
                 None => (0, ""),
                 Some(TimerSchedule::EveryMs(interval_ms)) => (*interval_ms, ""),
@@ -115,8 +120,42 @@ impl ApplyTransaction<'_> {
         if !is_of(&row, timer) {
             return Ok(());
         }
+        let due = schedule(&row).and_then(|schedule| match schedule.zoned_cron() {
+            Some(_) => Some(UNSCHEDULED),
+            None => schedule.next_due(timer.due, now),
+        });
+        self.move_timer(ordinal, name, row, due)
+    }
+
+    /// Takes the leader's due time for a timer with a time zone.
+    pub(super) fn set_timer_due(
+        &mut self,
+        address: &Address,
+        name: &str,
+        due: Option<TimestampMs>,
+    ) -> Result<(), StoreError> {
+        let Some(entity) = self.load_entity(address)? else { return Ok(()) };
+        let ordinal = entity.row.ordinal;
+        let sealed = self.timers.get((ordinal, name))?.map(|row| row.value().to_vec());
+        let Some(sealed) = sealed else { return Ok(()) };
+        let row = decode(ordinal, name, &sealed)?;
+        // The outcome may have replaced the timer by one of another kind.
+        match schedule(&row).is_some_and(|schedule| schedule.zoned_cron().is_some()) {
+            true => self.move_timer(ordinal, name, row, due),
+            false => Ok(()),
+        }
+    }
+
+    /// Gives a timer another due time, or removes it.
+    fn move_timer(
+        &mut self,
+        ordinal: u64,
+        name: &str,
+        row: TimerRow<'_>,
+        due: Option<TimestampMs>,
+    ) -> Result<(), StoreError> {
         self.remove_timer(ordinal, name)?;
-        match schedule(&row).and_then(|schedule| schedule.next_due(timer.due, now)) {
+        match due {
             Some(due) => self.insert_timer(ordinal, name, &TimerRow { due: due.get(), ..row }),
             None => Ok(()),
         }
@@ -165,9 +204,14 @@ pub(super) fn of_entity(
     stored.collect()
 }
 
-/// Whether an entity has a timer with this name.
-pub(super) fn exists(read: &ReadTransaction, ordinal: u64, name: &str) -> Result<bool, StoreError> {
-    Ok(read.open_table(tables::TIMERS)?.get((ordinal, name))?.is_some())
+/// An entity's timer with this name.
+pub(super) fn get(
+    read: &ReadTransaction,
+    ordinal: u64,
+    name: &str,
+) -> Result<Option<StoredTimer>, StoreError> {
+    let sealed = read.open_table(tables::TIMERS)?.get((ordinal, name))?;
+    sealed.map(|sealed| stored_timer(ordinal, name, sealed.value())).transpose()
 }
 
 /// Whether a timer's command is still to be handled.

@@ -2,8 +2,8 @@
 
 use stead_journal::{FeedFilter, FeedLimits};
 use stead_model::{
-    EntryId, FeedPosition, Item, Lifecycle, LogIndex, Random, SequenceNumber, SnapshotItem, Term,
-    TypeVersion,
+    EntryId, FeedPosition, Item, Lifecycle, LogIndex, OutcomeItem, Random, SequenceNumber,
+    SnapshotItem, Term, TypeVersion,
 };
 
 use crate::{
@@ -80,6 +80,10 @@ fn random_item(random: &mut Random, outcomes: &mut Outcomes) -> Item {
             })
         }
         3..=10 => Item::CompletedEffects(Vec::new()),
+        11..=15 => {
+            let outcome = outcomes.next(entity, random.below(3));
+            Item::Outcome(OutcomeItem { lifecycle: Lifecycle::DeletedKeepingEvents, ..outcome })
+        }
         _ => Item::Outcome(outcomes.next(entity, random.below(4))),
     }
 }
@@ -94,7 +98,11 @@ fn log_and_store_return_equal_pages() {
             harness.term.0 += u64::from(random.one_in(8));
             harness.clock_ms += 1;
             let items = (0..random.below(4)).map(|_| random_item(&mut random, &mut outcomes));
-            harness.apply(items.collect());
+            let items = items.flat_map(|item| {
+                let is_deletion = matches!(&item, Item::Outcome(one) if one.lifecycle.is_deleted());
+                [Some(item), is_deletion.then_some(Item::DeletionMark)]
+            });
+            harness.apply(items.flatten().collect());
             let log = harness.journal.log(PARTITION);
             entries.push(log.state().last);
             for &entry in entries.iter().rev().take(8) {

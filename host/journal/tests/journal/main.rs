@@ -7,6 +7,7 @@ mod checkpoint_stall;
 mod commit_indexes;
 mod conformance;
 mod crash_points;
+mod deletions;
 mod failed_partition;
 mod golden_journals;
 mod log_compaction;

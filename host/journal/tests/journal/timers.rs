@@ -76,6 +76,28 @@ fn timer_that_is_set_again_or_cancelled_replaces_the_old_one() {
     assert_eq!(due(&harness, 99, 9), (vec![], None));
 }
 
+/// This replica doesn't know the zone.
+#[test]
+fn timer_with_a_zone_is_due_when_the_leader_says() {
+    let mut harness = Harness::new();
+    let logged = |due: Option<u64>| Item::TimerDue {
+        address: address(),
+        name: "a".into(),
+        due: due.map(|due| TimestampMs(NOW + due)),
+    };
+    let handled = |due| outcome(RequestId::Timer(Box::new(id("a", 1, due))), 0);
+    let zoned = set(r#"{"name": "a", "cron": "CRON_TZ=Mars/Olympus 0 8 * * *", "command": "c"}"#);
+    harness.apply(vec![zoned.clone(), logged(Some(7))]);
+    assert_eq!(due(&harness, 0, 9), (vec![], Some(7)));
+    harness.apply(vec![handled(7), logged(Some(20))]);
+    assert_eq!(due(&harness, 19, 9), (vec![], Some(20)));
+    harness.apply(vec![handled(20), logged(None)]);
+    assert_eq!(due(&harness, 99, 9), (vec![], None));
+    let replaced = set(r#"{"name": "a", "after-ms": 5, "command": "c"}"#);
+    harness.apply(vec![zoned, replaced, logged(Some(7))]);
+    assert_eq!(due(&harness, 0, 9), (vec![], Some(5)));
+}
+
 #[test]
 fn repeating_timer_is_due_again() {
     let mut harness = Harness::new();

@@ -10,7 +10,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use stead_model::{Address, Item, RequestDigest, RequestId, SequenceNumber};
+use stead_model::{Address, Item, Rejection, RequestDigest, RequestId, SequenceNumber};
 
 use crate::{BatchNumber, Response};
 
@@ -19,7 +19,7 @@ use crate::{BatchNumber, Response};
 pub struct RecentReply {
     pub batch: BatchNumber,
     pub digest: RequestDigest,
-    pub reply: Vec<u8>,
+    pub reply: Result<Vec<u8>, Rejection>,
     pub sequence: SequenceNumber,
 }
 
@@ -119,13 +119,13 @@ impl<C> Batches<C> {
         address: &Address,
         request_id: &RequestId,
         digest: RequestDigest,
-        reply: &[u8],
+        reply: Result<Vec<u8>, Rejection>,
         sequence: SequenceNumber,
     ) {
         let batch = self.open.number;
         let request = (address.clone(), request_id.clone());
         self.open.requests.push(request.clone());
-        self.recent.insert(request, RecentReply { batch, digest, reply: reply.to_vec(), sequence });
+        self.recent.insert(request, RecentReply { batch, digest, reply, sequence });
     }
 
     /// The reply under a request id, if its batch is not applied yet.
@@ -151,6 +151,11 @@ impl<C> Batches<C> {
         }
         let change = |name: &str| self.changed_timers.get(&(address.clone(), name.into()))?.last();
         change(name).max(change("")).copied()
+    }
+
+    /// Whether the store doesn't show a deletion of an entity yet.
+    pub fn has_unapplied_deletion(&self, address: &Address) -> bool {
+        self.timer_change(address, "").is_some()
     }
 
     /// The number of replies in memory for retries.

@@ -1,8 +1,8 @@
 //! Execution: serves one request of an entity and records the outcome.
 
 use stead_model::{
-    Address, Cause, Command, EntityRequest, EntryId, Event, Item, Lifecycle, Message,
-    MessageStream, Outcome, OutcomeItem, Query, Rejection, RequestDigest, RequestId,
+    Cause, Command, EntityRequest, EntryId, Event, FormatLevel, Item, Lifecycle, Message,
+    MessageStream, Outcome, OutcomeItem, Query, Rejection, RejectionItem, RequestDigest, RequestId,
     SequenceNumber, Timer,
 };
 
@@ -13,7 +13,7 @@ use super::{
     snapshot_check::SnapshotPurpose,
     types,
 };
-use crate::{Guests, PlantedBug, ReplyOrigin, RequestEnvelope, Response, StoreFault, StoreReader};
+use crate::{Guests, ReplyOrigin, RequestEnvelope, Response, StoreReader};
 
 /// Bytes that an outcome adds to its batch besides events, effects, reply and id.
 const OUTCOME_OVERHEAD_BYTES: usize = 64;
@@ -50,6 +50,11 @@ impl<G: Guests, C> Engine<G, C> {
         if !self.has_capacity() || !self.has_time(cx) {
             self.make_runnable(key);
             return Some(envelope);
+        }
+        // The entity isn't activated, because its snapshot may be what prevents that.
+        if let EntityRequest::DiscardSnapshot(_) = envelope.request {
+            self.discard_snapshot(key, envelope.caller, cx);
+            return None;
         }
         let envelope = self.respond_from_record(envelope, cx)?;
         if self.would_overtake(&envelope.request, cx) {
@@ -98,109 +103,6 @@ impl<G: Guests, C> Engine<G, C> {
         }
     }
 
-    /// Responds to a command whose outcome is recorded already; returns all other requests.
-    /// Replies that the store doesn't show yet are found in the batches.
-    fn respond_from_record<S: StoreReader>(
-        &mut self,
-        envelope: RequestEnvelope<C>,
-        cx: &mut EngineContext<'_, G, S, C>,
-    ) -> Option<RequestEnvelope<C>> {
-        let EntityRequest::Command(command) = &envelope.request else { return Some(envelope) };
-        if command.is_first_attempt || self.config.has_bug(PlantedBug::RequestIdsIgnored) {
-            return Some(envelope);
-        }
-        let Command { address, name, body, request_id, .. } = command;
-        let deferred_id = (!request_id.is_for_effect()).then(|| request_id.deferred());
-        let (request_id, other_id) = match &deferred_id {
-            Some(deferred) if command.is_deferred => (deferred, Some(request_id)),
-            deferred => (request_id, deferred.as_ref()),
-        };
-        let is_reused = other_id.map_or(Ok(false), |id| self.is_recorded(address, id, cx));
-        let refusal = match is_reused {
-            Ok(false) => None,
-            // A client has repeated the request with another preference.
-            Ok(true) => Some(Response::RequestIdReused),
-            Err(fault) => Some(Response::Unavailable(fault.to_string())),
-        };
-        if let Some(refusal) = refusal {
-            cx.respond(envelope.caller, refusal);
-            return None;
-        }
-        let digest = RequestDigest::of(name, body);
-        if let Some(recent) = self.batches.recent(address, request_id) {
-            let batch = recent.batch;
-            let response = if recent.digest == digest {
-                replayed(recent.reply.clone(), recent.sequence)
-            } else {
-                Response::RequestIdReused
-            };
-            self.counters.duplicate_requests += 1;
-            self.respond_after(batch, envelope.caller, response, cx);
-            return None;
-        }
-        if let RequestId::Timer(timer) = request_id
-            && let Some(batch) = self.batches.timer_change(address, &timer.name)
-        {
-            // It was cancelled, or set again.
-            let response = replayed(Vec::new(), SequenceNumber::default());
-            self.respond_after(batch, envelope.caller, response, cx);
-            return None;
-        }
-        let response = match cx.store.reply(address, request_id) {
-            Ok(None) => return Some(envelope),
-            // A caller may use an expired key for another command. Other ids are never used for
-            // another command, and this leader's clock may be wrong.
-            Ok(Some(record)) if record.expires_at <= cx.now && request_id.is_from_caller() => {
-                return Some(envelope);
-            }
-            Ok(Some(record)) => {
-                self.counters.duplicate_requests += 1;
-                if record.digest == digest {
-                    replayed(record.reply, record.sequence)
-                } else {
-                    Response::RequestIdReused
-                }
-            }
-            Err(fault) => Response::Unavailable(fault.to_string()),
-        };
-        cx.respond(envelope.caller, response);
-        None
-    }
-
-    /// Whether a request is a pipelined message whose predecessor is not known to be accepted.
-    fn would_overtake<S: StoreReader>(
-        &self,
-        request: &EntityRequest,
-        cx: &EngineContext<'_, G, S, C>,
-    ) -> bool {
-        let EntityRequest::Command(Command { address, predecessor: Some(id), .. }) = request else {
-            return false;
-        };
-        let previous = RequestId::Message(**id);
-        let is_accepted = |reply: &[u8]| matches!(Message::decode_result(reply), Some(Ok(_)));
-        let was_accepted = match self.batches.recent(address, &previous) {
-            Some(recent) => is_accepted(&recent.reply),
-            None => {
-                let stored = cx.store.reply(address, &previous).ok().flatten();
-                stored.is_some_and(|stored| is_accepted(&stored.reply))
-            }
-        };
-        !was_accepted && !self.config.has_bug(PlantedBug::PredecessorIgnored)
-    }
-
-    fn is_recorded<S: StoreReader>(
-        &self,
-        address: &Address,
-        request_id: &RequestId,
-        cx: &EngineContext<'_, G, S, C>,
-    ) -> Result<bool, StoreFault> {
-        if self.batches.recent(address, request_id).is_some() {
-            return Ok(true);
-        }
-        let reply = cx.store.reply(address, request_id)?;
-        Ok(reply.is_some_and(|reply| reply.expires_at > cx.now))
-    }
-
     fn execute<S: StoreReader>(
         &mut self,
         key: EntityKey,
@@ -214,8 +116,10 @@ impl<G: Guests, C> Engine<G, C> {
             EntityRequest::TakeSnapshot(_) => {
                 self.take_snapshot(key, SnapshotPurpose::Store, Some(caller), cx);
             }
-            // The engine answers these without the entity.
+            // These are answered without the entity.
             EntityRequest::Inspect(_)
+            | EntityRequest::DiscardSnapshot(_)
+            | EntityRequest::TimerFailures(_)
             | EntityRequest::CancelTimer(..)
             | EntityRequest::ResolveDeadLetter { .. } => {
                 cx.respond(caller, Response::Unavailable("the node is stopping".into()));
@@ -278,10 +182,39 @@ impl<G: Guests, C> Engine<G, C> {
                 self.record(key, command, message_outcome(result), caller, cx);
             }
             Some(Ok(Ok(outcome))) => self.record(key, command, outcome, caller, cx),
-            Some(Ok(Err(rejection))) => self.reject(key, caller, rejection, cx),
+            Some(Ok(Err(rejection))) => {
+                self.record_rejection(key, command, &rejection, cx);
+                self.reject(key, caller, rejection, cx);
+            }
             Some(Err(fault)) => self.guest_failed(key, Some(caller), fault, cx),
             None => cx.respond(caller, instance_discarded()),
         }
+    }
+
+    /// Adds a rejection to the open batch, if the caller has chosen a key. Otherwise a retry might be accepted.
+    fn record_rejection<S>(
+        &mut self,
+        key: EntityKey,
+        command: Command,
+        rejection: &Rejection,
+        cx: &EngineContext<'_, G, S, C>,
+    ) {
+        let RequestId::Caller(caller_key) = &command.request_id else { return };
+        let entity = self.entities.get_mut(key);
+        let Some(entity) = entity.filter(|_| self.level >= FormatLevel::DELETIONS) else { return };
+        entity.last_batch = self.batches.open_number();
+        let (address, digest) = (command.address, RequestDigest::of(&command.name, &command.body));
+        let answer = Err(rejection.clone());
+        self.batches.remember(&address, &command.request_id, digest, answer, entity.last_sequence);
+        let bytes = rejection.size() + address.id.as_str().len() + OUTCOME_OVERHEAD_BYTES;
+        let item = RejectionItem {
+            address,
+            key: caller_key.clone(),
+            digest,
+            expires_at: cx.now.plus_ms(self.config.requests.caller_key_retention_ms),
+            rejection: rejection.clone(),
+        };
+        self.batches.push(Item::Rejection(item), bytes);
     }
 
     /// A rejection shows the entity's state, so it waits for the last batch, too.
@@ -313,6 +246,10 @@ impl<G: Guests, C> Engine<G, C> {
             RequestId::Generated(_) => self.config.requests.generated_id_retention_ms,
             // Retained until the effect is completed.
             RequestId::Message(_) | RequestId::Timer(_) => 0,
+        };
+        let due_times = match self.zoned_due_times(&command, &outcome, cx) {
+            Ok(items) => items,
+            Err(fault) => return self.guest_failed(key, Some(caller), fault, cx),
         };
         if let RequestId::Message(message) = &command.request_id {
             self.record_completed_stream(message.stream, command.completed_before);
@@ -350,9 +287,19 @@ impl<G: Guests, C> Engine<G, C> {
         }
         let event_count = item.events.len() as u64;
         self.counters.events += event_count;
-        self.batches.remember(&item.address, &item.request_id, item.digest, &reply, sequence);
+        self.batches.remember(
+            &item.address,
+            &item.request_id,
+            item.digest,
+            Ok(reply.clone()),
+            sequence,
+        );
         let bytes = item_bytes(&item, event_bytes);
         self.batches.push(Item::Outcome(item), bytes);
+        if lifecycle.is_deleted() && self.level >= FormatLevel::DELETIONS {
+            self.batches.push(Item::DeletionMark, 1);
+        }
+        due_times.into_iter().for_each(|item| self.batches.push(item, OUTCOME_OVERHEAD_BYTES));
         let response = Response::Reply { body: reply, sequence, origin: ReplyOrigin::Recorded };
         self.respond_after(batch, caller, response, cx);
         if lifecycle.is_deleted() {
@@ -443,10 +390,6 @@ fn item_bytes(item: &OutcomeItem, event_bytes: usize) -> usize {
     let effect_bytes: usize = effects.sum();
     let id_bytes = item.address.id.as_str().len();
     event_bytes + effect_bytes + item.reply.len() + id_bytes + OUTCOME_OVERHEAD_BYTES
-}
-
-fn replayed(body: Vec<u8>, sequence: SequenceNumber) -> Response {
-    Response::Reply { body, sequence, origin: ReplyOrigin::Replayed }
 }
 
 fn instance_discarded() -> Response {

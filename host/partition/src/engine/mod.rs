@@ -14,19 +14,23 @@ mod guest_faults;
 mod instances;
 mod mailboxes;
 mod passivation;
+mod recorded_answers;
 mod replay;
 mod replay_check;
 mod snapshot;
 mod snapshot_check;
 mod snapshot_rebuild;
 mod types;
+mod zoned_timers;
 
 #[cfg(test)]
 pub(crate) mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use stead_model::{Address, EntityRequest, EntryId, Item, MessageStream, Term, TimestampMs};
+use stead_model::{
+    Address, EntityRequest, EntryId, FormatLevel, Item, MessageStream, Term, TimestampMs,
+};
 
 use self::{
     batches::Batches,
@@ -84,6 +88,8 @@ impl<G, S, C> EngineContext<'_, G, S, C> {
 pub struct Engine<G: Guests, C> {
     config: EngineConfig,
     term: Term,
+    /// The cluster's level, which decides what the log may have.
+    level: FormatLevel,
     types: Types<G>,
     entities: Entities<G::Entity, C>,
     instances: Instances<G>,
@@ -126,6 +132,7 @@ impl<G: Guests, C> Engine<G, C> {
         Self {
             config,
             term,
+            level: FormatLevel::FIRST,
             types: Types::new(),
             entities: Entities::default(),
             instances: Instances::default(),
@@ -176,6 +183,7 @@ impl<G: Guests, C> Engine<G, C> {
             Input::AppendFailed { from, error } => self.append_failed(from, &error, cx),
             Input::Change(ServiceChange::Deploy(deployment)) => self.deploy(deployment, cx),
             Input::Change(ServiceChange::Undeploy(entity_type)) => self.undeploy(&entity_type, cx),
+            Input::Change(ServiceChange::Level(level)) => self.level = level,
             Input::Change(ServiceChange::Drain) => {
                 self.is_draining = true;
                 self.abort_snapshot_check("the node is stopping", cx);

@@ -9,7 +9,7 @@
 //! doesn't replay exactly. It costs one more application of each event. Code that returns the
 //! same wrong snapshot every time is not found; it harms only its own entities.
 
-use stead_model::{Address, EntityType, SequenceNumber, TypeVersion};
+use stead_model::{Address, EntityType, Rejection, SequenceNumber, TypeVersion};
 
 use super::{
     Engine, EngineContext,
@@ -27,6 +27,14 @@ pub enum SnapshotPurpose {
     ReplayCheck,
     /// To be computed from the events, and stored; see `snapshot_rebuild.rs`.
     Rebuild,
+    /// The same, because an operator distrusts the stored snapshot.
+    Replace,
+}
+
+impl SnapshotPurpose {
+    fn is_rebuild(self) -> bool {
+        matches!(self, Self::Rebuild | Self::Replace)
+    }
 }
 
 /// A snapshot that is being checked.
@@ -140,12 +148,18 @@ impl<G: Guests, C> Engine<G, C> {
         match (result, check.purpose) {
             (Ok(_), SnapshotPurpose::Store) => self.store_snapshot(check, cx),
             (Ok(_), SnapshotPurpose::ReplayCheck) => {}
-            (Ok(_), SnapshotPurpose::Rebuild) => self.store_rebuilt_snapshot(check, cx),
+            (Ok(_), SnapshotPurpose::Rebuild | SnapshotPurpose::Replace) => {
+                self.store_rebuilt_snapshot(check, cx)
+            }
             (Err(CheckError::Obsolete(reason)), _) => refuse_snapshot(check.caller, reason, cx),
             (
                 Err(CheckError::Limit(reason) | CheckError::Mismatch(reason)),
                 SnapshotPurpose::Rebuild,
             ) => self.rebuild_failed(check, &reason, cx),
+            (
+                Err(CheckError::Limit(reason) | CheckError::Mismatch(reason)),
+                SnapshotPurpose::Replace,
+            ) => keep_snapshot(check.caller, &reason, cx),
             (Err(CheckError::Inconclusive(reason) | CheckError::Limit(reason)), _) => {
                 tracing::warn!(entity = %check.address, %reason, "no snapshot stored");
                 refuse_snapshot(check.caller, reason, cx);
@@ -172,7 +186,7 @@ impl<G: Guests, C> Engine<G, C> {
         if !scratch.is_done() {
             return Ok(false);
         }
-        let is_rebuild = check.purpose == SnapshotPurpose::Rebuild;
+        let is_rebuild = check.purpose.is_rebuild();
         if self.config.has_bug(PlantedBug::SnapshotsUnchecked) && !is_rebuild {
             return Ok(true);
         }
@@ -222,7 +236,10 @@ impl<G: Guests, C> Engine<G, C> {
         let target = ReplayTarget {
             address: &check.address,
             record,
-            snapshot_at_most: check.sequence,
+            snapshot_at_most: match check.purpose {
+                SnapshotPurpose::Replace => SequenceNumber::default(),
+                _ => check.sequence,
+            },
             snapshot_version: (check.basis != Basis::InheritedSnapshot).then_some(check.version),
             through: check.sequence,
         };
@@ -321,6 +338,21 @@ fn check_restore<G: Guests>(
         return Err(CheckError::Mismatch("a restored snapshot gives other bytes".into()));
     }
     Ok(())
+}
+
+/// Tells an operator why a snapshot can't be discarded. A retry would not help.
+pub(super) fn keep_snapshot<G, S, C>(
+    caller: Option<C>,
+    reason: &str,
+    cx: &mut EngineContext<'_, G, S, C>,
+) {
+    let (code, message) = ("snapshot-needed".into(), format!("the snapshot stays: {reason}"));
+    if let Some(caller) = caller {
+        cx.respond(
+            caller,
+            Response::Rejected(Rejection { status: 409, code, message, details: None }),
+        );
+    }
 }
 
 /// Tells the caller, if there is one, that no snapshot was stored.

@@ -12,7 +12,7 @@ use stead_model::{Address, EntityType, SequenceNumber, TimestampMs, TypeVersion}
 use super::{
     Engine, EngineContext,
     entities::{Basis, EntityKey},
-    snapshot_check::{SnapshotCheck, SnapshotPurpose, refuse_snapshot},
+    snapshot_check::{SnapshotCheck, SnapshotPurpose, keep_snapshot, refuse_snapshot},
 };
 use crate::{BatchNumber, Guests, StoreReader};
 
@@ -68,6 +68,49 @@ impl<G: Guests, C> Engine<G, C> {
             caller: Some(caller),
             ..SnapshotCheck::rebuild(entity.address.clone(), entity.version, entity.last_sequence)
         };
+        self.start_requested_rebuild(check, cx);
+    }
+
+    /// Replaces an entity's snapshot by one that is computed from all events, whichever version has taken it. If the
+    /// replay fails, the snapshot stays, and so does the entity's state.
+    pub(super) fn discard_snapshot<S: StoreReader>(
+        &mut self,
+        key: EntityKey,
+        caller: C,
+        cx: &mut EngineContext<'_, G, S, C>,
+    ) {
+        let Some(entity) = self.entities.get(key) else { return };
+        let Some(deployed) = self.types.get(&entity.address.entity_type) else { return };
+        let running = self.snapshot_check.as_ref();
+        if running.is_some_and(|check| check.caller.is_some()) {
+            return refuse_snapshot(
+                Some(caller),
+                "another snapshot is being checked; try again",
+                cx,
+            );
+        }
+        let record = match cx.store.entity(&entity.address) {
+            Ok(record) => record,
+            Err(fault) => return refuse_snapshot(Some(caller), fault.to_string(), cx),
+        };
+        let Some(record) = record.filter(|record| record.complete_history().is_some()) else {
+            return keep_snapshot(Some(caller), "`retention` has dropped events before it", cx);
+        };
+        let sequence = record.last_sequence.max(entity.last_sequence);
+        let check = SnapshotCheck {
+            purpose: SnapshotPurpose::Replace,
+            needs_batch: entity.last_batch,
+            caller: Some(caller),
+            ..SnapshotCheck::rebuild(entity.address.clone(), deployed.deployment.version, sequence)
+        };
+        self.start_requested_rebuild(check, cx);
+    }
+
+    fn start_requested_rebuild<S>(
+        &mut self,
+        check: SnapshotCheck<G::Entity, C>,
+        cx: &mut EngineContext<'_, G, S, C>,
+    ) {
         self.abort_rebuilds(|address| *address == check.address);
         self.abort_snapshot_check("another snapshot was requested", cx);
         self.snapshot_check = Some(check);
@@ -106,10 +149,11 @@ impl<G: Guests, C> Engine<G, C> {
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
         let (key, sequence) = (self.entities.find_or_add(&check.address), check.sequence);
+        let is_forced = check.purpose == SnapshotPurpose::Replace;
         self.store_snapshot(check, cx);
         let Some(entity) = self.entities.get_mut(key) else { return };
         entity.snapshot_sequence = entity.snapshot_sequence.max(sequence);
-        if entity.basis == Basis::StaleSnapshot {
+        if is_forced || entity.basis == Basis::StaleSnapshot {
             self.passivate(key, cx);
             self.wake(key);
         }

@@ -13,11 +13,11 @@ mod tests;
 mod type_timers;
 mod unapplied;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use stead_model::{
-    Address, Command, EntityType, Item, LogIndex, RequestId, Timer, TimerId, TimerPosition,
-    TimestampMs,
+    Address, Command, EntityType, Item, LogIndex, RequestId, Timer, TimerFailure, TimerId,
+    TimerPosition, TimestampMs,
 };
 
 use self::{
@@ -60,6 +60,24 @@ impl TimerQueue {
         !self.types.is_empty()
     }
 
+    /// The number of timers in memory whose commands keep failing.
+    pub fn stuck_count(&self) -> usize {
+        self.types.values().map(|timers| timers.stuck).sum()
+    }
+
+    /// Names one of these timers, with its error.
+    pub fn stuck_example(&self) -> Option<Arc<str>> {
+        self.types.values().find(|timers| timers.stuck > 0)?.last_stuck.clone()
+    }
+
+    /// The timers of an entity whose commands have failed.
+    pub fn failures_of(&self, address: &Address) -> Vec<TimerFailure> {
+        self.types
+            .get(&address.entity_type)
+            .map(|timers| timers.failures_of(address))
+            .unwrap_or_default()
+    }
+
     /// Whether the store should apply the committed entries now, because due timers wait for that.
     pub fn requests_apply(&mut self) -> bool {
         self.unapplied.take_due(self.now) || self.types.values().any(TypeTimers::awaits_store)
@@ -69,6 +87,9 @@ impl TimerQueue {
     pub fn earliest_due(&self, items: &[Item], appended_at: TimestampMs) -> Option<TimestampMs> {
         let mut due = None;
         for item in items {
+            if let Item::TimerDue { due: logged, .. } = item {
+                due = earliest(due, *logged);
+            }
             let Item::Outcome(outcome) = item else { continue };
             if let RequestId::Timer(id) = &outcome.request_id {
                 due = earliest(due, self.due_after(&outcome.address, id, appended_at));

@@ -1,9 +1,9 @@
 //! The due timers of one entity type: their commands, retries and backlog.
 
-use std::{collections::BTreeMap, iter::Sum};
+use std::{collections::BTreeMap, iter::Sum, sync::Arc};
 
 use stead_model::{
-    Address, Command, EntryId, RequestId, Sender, TimerId, TimerPosition, TimestampMs,
+    Address, Command, EntryId, RequestId, Sender, TimerFailure, TimerId, TimerPosition, TimestampMs,
 };
 
 use super::earliest;
@@ -16,6 +16,10 @@ const REFILL: Usage = Usage { count: ROOM.count / 2, bytes: ROOM.bytes / 2 };
 /// How long the outcome of a command may take to reach the store. Then the command is sent again, which
 /// does nothing if the outcome is recorded.
 const APPLY_DELAY_MS: u64 = 1_000;
+/// After so many failures, a timer is a problem of the node. Fewer are usual while leaders change.
+const STUCK_FAILURES: u32 = 5;
+/// Errors may contain the text of an entity.
+const ERROR_CHARS_MAX: usize = 250;
 
 type TimerKey = (Address, TimerId);
 
@@ -54,6 +58,7 @@ struct StartedTimer {
     send_at: Option<TimestampMs>,
     was_sent: bool,
     failures: u32,
+    last_error: Box<str>,
 }
 
 /// The due timers of one entity type.
@@ -65,6 +70,10 @@ pub struct TypeTimers {
     /// The started timers that have never failed.
     sound: Usage,
     failing: Usage,
+    /// The number of timers with [`STUCK_FAILURES`].
+    pub stuck: usize,
+    /// Names the one that has failed last, with its error.
+    pub last_stuck: Option<Arc<str>>,
     /// Set while the partition has too many failing timers.
     pub failing_take_room: bool,
     /// When the next command is sent, or earlier.
@@ -84,6 +93,17 @@ impl TypeTimers {
 
     pub fn failing(&self) -> Usage {
         self.failing
+    }
+
+    pub fn failures_of(&self, address: &Address) -> Vec<TimerFailure> {
+        let failed = self.started.iter().filter(|((of, _), one)| of == address && one.failures > 0);
+        let failures = failed.map(|((_, id), started)| TimerFailure {
+            name: id.name.clone(),
+            due: id.due,
+            failures: started.failures,
+            last_error: started.last_error.clone(),
+        });
+        failures.collect()
     }
 
     pub fn next_send(&self) -> Option<TimestampMs> {
@@ -124,7 +144,13 @@ impl TypeTimers {
             return self.add_backlog(timer.position);
         }
         self.sound.add(&timer);
-        let started = StartedTimer { timer, send_at: Some(now), was_sent: false, failures: 0 };
+        let started = StartedTimer {
+            timer,
+            send_at: Some(now),
+            was_sent: false,
+            failures: 0,
+            last_error: "".into(),
+        };
         self.started.insert(key, started);
         self.next_send = earliest(self.next_send, Some(now));
     }
@@ -143,6 +169,7 @@ impl TypeTimers {
 
     fn forget(&mut self, key: &TimerKey) {
         let Some(StartedTimer { timer, failures, .. }) = self.started.remove(key) else { return };
+        self.stuck -= usize::from(failures >= STUCK_FAILURES);
         if failures == 0 { self.sound.remove(&timer) } else { self.failing.remove(&timer) }
     }
 
@@ -191,16 +218,26 @@ impl TypeTimers {
                 }
                 APPLY_DELAY_MS
             }
-            Err(error) => {
+            Err(
+                SendError::Receiver(error)
+                | SendError::LeadersCrashed(error)
+                | SendError::Other(error),
+            ) => {
+                let error: String = error.chars().take(ERROR_CHARS_MAX).collect();
                 started.failures = started.failures.saturating_add(1);
+                self.stuck += usize::from(started.failures == STUCK_FAILURES);
+                if started.failures >= STUCK_FAILURES {
+                    self.last_stuck = Some(format!("{:?} of {address}: {error}", id.name).into());
+                }
                 if started.failures == 1 {
                     tracing::warn!(
-                        entity = %address, timer = %id.name, ?error,
+                        entity = %address, timer = %id.name, error,
                         "a timer's command failed; it is sent again until it is handled"
                     );
                     self.sound.remove(&started.timer);
                     self.failing.add(&started.timer);
                 }
+                started.last_error = error.into();
                 retry_delay_ms(started.failures)
             }
         };

@@ -1,7 +1,7 @@
 //! `stead timers`: lists the timers of an entity, or cancels one.
 
 use http::Method;
-use stead_api::EntityTimer;
+use stead_api::TimerReport;
 use stead_model::Address;
 
 use crate::{
@@ -27,7 +27,7 @@ pub struct Args {
 
 #[derive(serde::Deserialize)]
 struct TimerList {
-    timers: Vec<EntityTimer>,
+    timers: Vec<TimerReport>,
 }
 
 /// Lists the timers, or cancels one.
@@ -56,7 +56,15 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         return Ok(());
     }
     let mut table = Table::new(["timer", "due", "repeats", "command"]);
-    for timer in timers {
+    let mut warnings = Vec::new();
+    for TimerReport { timer, failures, last_error } in timers {
+        warnings.extend(last_error.map(|error| {
+            format!(
+                "the command of {:?} has failed {failures} times: {}",
+                timer.name,
+                escape_controls(&error)
+            )
+        }));
         table.add_row([
             escape_controls(&timer.name),
             format_timestamp(timer.due),
@@ -67,5 +75,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
             timer.command,
         ]);
     }
-    screen.table(&table)
+    screen.table(&table)?;
+    warnings.iter().for_each(|warning| screen.warning(warning));
+    Ok(())
 }

@@ -51,7 +51,8 @@ impl Property for AcknowledgedOutcomes {
                 }
             }
             Observation::StoredReply { machine, operation, reply } => {
-                if self.committed_reply(operation) == *reply {
+                // The property `stored_rejections` checks that only a purge forgets a reply.
+                if reply.is_none() || self.committed_reply(operation) == *reply {
                     return Ok(());
                 }
                 Err(format!(

@@ -1,4 +1,4 @@
-//! The feed of a partition has every stored event once, in the order in which they were committed.
+//! The feed of a partition has every stored event and marked deletion once, in the order in which they were committed.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::{Observation, Property};
 
 #[derive(Default)]
 pub(super) struct Feeds {
-    committed: BTreeMap<PartitionId, Vec<(Address, SequenceNumber)>>,
+    committed: BTreeMap<PartitionId, Vec<(Address, Option<SequenceNumber>)>>,
 }
 
 impl Property for Feeds {
@@ -20,17 +20,19 @@ impl Property for Feeds {
         match observation {
             Observation::Committed { entry } => {
                 let committed = self.committed.entry(entry.partition).or_default();
-                for item in &entry.items {
-                    let Item::Outcome(outcome) = item else { continue };
+                for (outcome, is_marked) in Item::outcomes(&entry.items) {
                     let count = outcome.events.len() as u64;
                     let sequences = (0..count).map(|nth| outcome.first_sequence.plus(nth));
-                    committed.extend(sequences.map(|at| (outcome.address.clone(), at)));
+                    committed.extend(sequences.map(|at| (outcome.address.clone(), Some(at))));
+                    committed.extend(is_marked.then(|| (outcome.address.clone(), None)));
                 }
                 Ok(())
             }
             Observation::Feed { machine, partition, events, first_stored } => {
-                let is_stored = |(address, sequence): &&(Address, SequenceNumber)| {
-                    first_stored.get(address).is_some_and(|first| first <= sequence)
+                let is_stored = |(address, sequence): &&(Address, Option<SequenceNumber>)| {
+                    first_stored
+                        .get(address)
+                        .is_some_and(|first| sequence.is_none_or(|at| *first <= at))
                 };
                 let committed = self.committed.get(partition).into_iter().flatten();
                 let expected: Vec<_> = committed.filter(is_stored).collect();

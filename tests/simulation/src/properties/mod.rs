@@ -7,6 +7,7 @@ mod acknowledged_outcomes;
 mod committed_entries;
 mod event_queues;
 mod feeds;
+mod late_responses;
 mod linearizable;
 mod log_matching;
 mod messages;
@@ -14,6 +15,7 @@ mod no_unexplained_failure;
 mod refused_commands;
 mod sequence_numbers;
 mod store_contents;
+mod stored_rejections;
 mod subscriptions;
 mod timers;
 
@@ -97,8 +99,8 @@ pub enum Observation<'a> {
         machine: MachineId,
         /// The partition.
         partition: PartitionId,
-        /// The events.
-        events: &'a [(Address, SequenceNumber)],
+        /// The events. A deletion has no sequence number.
+        events: &'a [(Address, Option<SequenceNumber>)],
         /// The lowest stored sequence number of each entity.
         first_stored: &'a BTreeMap<Address, SequenceNumber>,
     },
@@ -108,7 +110,7 @@ pub enum Observation<'a> {
         machine: MachineId,
         /// The command.
         operation: &'a Operation,
-        /// The stored reply.
+        /// The stored reply. `None` also if a purge has forgotten it.
         reply: Option<&'a [u8]>,
     },
     /// A failure that no injected fault explains.
@@ -153,6 +155,8 @@ impl Default for Properties {
                 Box::new(linearizable::Linearizable::default()),
                 Box::new(feeds::Feeds::default()),
                 Box::new(messages::Messages::default()),
+                Box::new(late_responses::LateResponses::default()),
+                Box::new(stored_rejections::StoredRejections::default()),
                 Box::new(subscriptions::Subscriptions::default()),
                 Box::new(event_queues::EventQueues::default()),
                 Box::new(timers::Timers::default()),

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stead_api::PossibleRecord;
+use stead_api::{CallError, PossibleRecord};
 use stead_model::{Address, Item, RequestId};
 
 use super::{Observation, Property};
+use crate::clients::PURGED;
 
 #[derive(Default)]
 pub(super) struct RefusedCommands {
@@ -39,6 +40,12 @@ impl Property for RefusedCommands {
                     let key = (operation.address.clone(), id.clone());
                     *self.open_attempts.entry(key).or_default() += 1;
                 }
+                Ok(())
+            }
+            // The command was answered before.
+            Observation::Failed { error: CallError::Rejected(rejection), .. }
+                if rejection.code == PURGED =>
+            {
                 Ok(())
             }
             Observation::Failed { operation, error } => {

@@ -3,6 +3,7 @@
 use http::{Response, StatusCode};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value, json, value::RawValue};
+use stead_model::text_encoding::without_byte_order_mark;
 
 use crate::{entity::ingress_body::IngressBody, problem::Problem};
 
@@ -48,11 +49,12 @@ pub struct RpcError {
 impl Message {
     /// Parses the body of a request.
     pub fn parse(body: &[u8]) -> Result<Self, Problem> {
-        let message: Self = serde_json::from_slice(body).map_err(|error| {
-            let code =
-                if error.is_data() { ErrorCode::InvalidRequest } else { ErrorCode::ParseError };
-            refusal(code, Problem::unparsable_body(error))
-        })?;
+        let message: Self =
+            serde_json::from_slice(without_byte_order_mark(body)).map_err(|error| {
+                let code =
+                    if error.is_data() { ErrorCode::InvalidRequest } else { ErrorCode::ParseError };
+                refusal(code, Problem::unparsable_body(error))
+            })?;
         let mistake = match &message.id {
             Some(Value::String(_) | Value::Number(_)) => return Ok(message),
             Some(_) => "the id must be a string or a number",

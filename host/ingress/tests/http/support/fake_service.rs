@@ -454,6 +454,17 @@ impl Service for FakeService {
         )
     }
 
+    fn discard_snapshot(&self, address: Address) -> BoxFuture<'_, Result<bool, CallError>> {
+        Box::pin(async move { Ok(self.snapshot(address).await?.is_some()) })
+    }
+
+    fn timer_failures(
+        &self,
+        _: Address,
+    ) -> BoxFuture<'_, Result<Vec<stead_model::TimerFailure>, CallError>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
     fn take_snapshot(&self, address: Address) -> BoxFuture<'_, Result<EntitySnapshot, CallError>> {
         Box::pin(async move {
             self.put_snapshot(&address.to_string(), br#"{"taken":true}"#);

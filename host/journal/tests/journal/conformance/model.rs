@@ -132,6 +132,7 @@ impl Partition {
         let reply = RecordedReply {
             digest: outcome.digest,
             reply: outcome.reply.clone(),
+            rejection: None,
             sequence: SequenceNumber(entity.last),
             expires: outcome.reply_expires_at,
         };
@@ -320,7 +321,8 @@ impl Subject for Model {
         count_max: usize,
     ) -> Vec<EntityId> {
         let Some(found) = self.partition(partition) else { return Vec::new() };
-        let ids = found.entities.keys().filter(|address| {
+        let living = found.entities.iter().filter(|(_, one)| one.last > one.deleted_through);
+        let ids = living.map(|(address, _)| address).filter(|address| {
             let alike = if self.has(Defect::TypesByPrefix) {
                 address.entity_type.as_str().starts_with(entity_type.as_str())
             } else {

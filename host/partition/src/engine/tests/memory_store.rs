@@ -9,7 +9,7 @@ use std::{
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, Item, Lifecycle, OutcomeItem,
     RequestId, SequenceNumber, SnapshotItem, SubscriptionCursor, SubscriptionId, TimerPosition,
-    TimestampMs,
+    TimerSchedule, TimestampMs,
 };
 
 use crate::{
@@ -53,7 +53,7 @@ impl StoredEntity {
         }
         let reply = RecordedReply {
             digest: outcome.digest,
-            reply: outcome.reply.clone(),
+            reply: Ok(outcome.reply.clone()),
             sequence: outcome.last_sequence(),
             expires_at: outcome.reply_expires_at,
         };
@@ -99,7 +99,20 @@ impl MemoryStore {
                 Item::Snapshot(snapshot) => {
                     entities.entry(snapshot.address.clone()).or_default().apply_snapshot(snapshot);
                 }
+                Item::Rejection(item) => {
+                    let entity = entities.entry(item.address.clone()).or_default();
+                    entity.first = entity.first.max(1);
+                    let reply = RecordedReply {
+                        digest: item.digest,
+                        reply: Err(item.rejection.clone()),
+                        sequence: SequenceNumber(entity.last),
+                        expires_at: item.expires_at,
+                    };
+                    entity.replies.insert(RequestId::Caller(item.key.clone()), reply);
+                }
                 Item::Membership(_)
+                | Item::DeletionMark
+                | Item::TimerDue { .. }
                 | Item::CompletedStream(..)
                 | Item::CancelledTimer(..)
                 | Item::SubscribedEvents { .. }
@@ -184,7 +197,7 @@ impl StoreReader for MemoryStore {
             let is_pending = timers.iter().any(|one| one.address == *address && one.id == **id);
             return Ok((!is_pending).then(|| RecordedReply {
                 digest: stead_model::RequestDigest::of("", b""),
-                reply: Vec::new(),
+                reply: Ok(Vec::new()),
                 sequence: SequenceNumber::default(),
                 expires_at: TimestampMs(u64::MAX),
             }));
@@ -192,6 +205,21 @@ impl StoreReader for MemoryStore {
         let entities = self.entities.borrow();
         let reply = entities.get(address).and_then(|stored| stored.replies.get(request_id));
         Ok(reply.cloned())
+    }
+
+    fn timer_schedule(
+        &self,
+        address: &Address,
+        name: &str,
+    ) -> Result<Option<TimerSchedule>, StoreFault> {
+        let timers = self.timers.borrow();
+        let timer = timers.iter().find(|one| one.address == *address && &*one.id.name == name);
+        Ok(timer.and_then(|timer| timer.schedule.clone()))
+    }
+
+    /// The journal and the simulation of clusters test late responses, because this store has no log indexes.
+    fn is_deleted_after(&self, _: &Address, _: EffectId) -> Result<bool, StoreFault> {
+        Ok(false)
     }
 
     fn pending_effects(

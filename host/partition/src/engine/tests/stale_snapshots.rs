@@ -96,3 +96,25 @@ fn entity_keeps_a_snapshot_that_its_events_cannot_replace() {
         assert_eq!((newest_snapshot(&harness), mismatches(&harness)), expected);
     }
 }
+
+#[test]
+fn operator_discards_a_snapshot_of_the_deployed_version() {
+    let mut harness = with_wrong_snapshot(20, EVERY_10);
+    let mut discard = |code| {
+        // The number of the version stays, as if the snapshot had been taken of an inherited state.
+        harness.deploy(deployment(2, code, EVERY_10));
+        harness.restart();
+        assert_eq!(harness.state("a"), "40 old");
+        let requested = harness.request(EntityRequest::DiscardSnapshot(address("a")));
+        harness.settle();
+        (harness.response(requested).cloned(), harness.state("a"))
+    };
+    let (refusal, state) = discard(Code { cannot_apply: Some("old"), ..Code::sound() });
+    assert!(
+        matches!(&refusal, Some(Response::Rejected(why)) if why.message.contains("event 1")),
+        "{refusal:?}"
+    );
+    assert_eq!(state, "40 old");
+    let stored = Response::SnapshotStored(SequenceNumber(21));
+    assert_eq!(discard(Code::sound()), (Some(stored), "20 old".into()));
+}

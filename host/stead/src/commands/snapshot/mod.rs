@@ -1,7 +1,9 @@
-//! `stead snapshot`: shows the newest snapshot of an entity, or takes one.
+//! `stead snapshot`: shows the newest snapshot of an entity, takes one, or discards snapshots.
+
+mod discard;
 
 use http::Method;
-use stead_model::{Address, TimestampMs};
+use stead_model::{Address, EntityType, TimestampMs};
 
 use crate::{
     arguments,
@@ -12,17 +14,33 @@ use crate::{
     output::format_timestamp,
 };
 
-/// Show the newest snapshot of an entity, or take one.
+/// Show the newest snapshot of an entity, take one, or discard snapshots.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The entity, as in cart/42
-    #[arg(value_name = "TYPE/ID", value_parser = arguments::address)]
-    address: Address,
+    /// The entity, as in cart/42; with --discard also a whole type
+    #[arg(value_name = "TYPE/ID", value_parser = target)]
+    address: Target,
     /// Take a snapshot now
     #[arg(long)]
     take: bool,
+    /// Compute the state from all events again, and replace the snapshot
+    #[arg(long, conflicts_with = "take")]
+    discard: bool,
     #[command(flatten)]
     pub client: ClientFlags,
+}
+
+#[derive(Debug, Clone)]
+enum Target {
+    Type(EntityType),
+    Entity(Address),
+}
+
+fn target(text: &str) -> Result<Target, String> {
+    match text.strip_suffix('/').unwrap_or(text).parse() {
+        Ok(entity_type) => Ok(Target::Type(entity_type)),
+        Err(_) => arguments::address(text).map(Target::Entity).map_err(|error| error.to_string()),
+    }
 }
 
 #[derive(serde::Deserialize)]
@@ -37,19 +55,26 @@ struct Snapshot {
 
 /// Fetches or takes the snapshot and prints it.
 pub async fn run(args: &Args) -> Result<(), CliError> {
+    let address = match (&args.address, args.discard) {
+        (target, true) => return discard::run(&args.client.open()?, target).await,
+        (Target::Entity(address), false) => address,
+        (Target::Type(name), false) => {
+            return Err(CliError::usage(format!(
+                "{name} has no id: write {name}/ID, or add --discard"
+            )));
+        }
+    };
     let session = args.client.open()?;
     let screen = &session.screen;
     let (method, action) = if args.take {
-        (Method::POST, format!("taking a snapshot of {}", args.address))
+        (Method::POST, format!("taking a snapshot of {address}"))
     } else {
-        (Method::GET, format!("fetching the snapshot of {}", args.address))
+        (Method::GET, format!("fetching the snapshot of {address}"))
     };
-    let path = format!("{}/snapshot", entity_path(&args.address));
+    let path = format!("{}/snapshot", entity_path(address));
     let response = session.admin.send(&action, Request::new(method, path)).await;
     let response = response.map_err(|error| match error.problem_code() {
-        Some("no-snapshot") => {
-            error.hint(format!("`stead snapshot {} --take` takes one", args.address))
-        }
+        Some("no-snapshot") => error.hint(format!("`stead snapshot {address} --take` takes one")),
         _ => error,
     })?;
     if screen.json {
@@ -58,7 +83,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let snapshot: Snapshot = response.json(&action)?;
     screen.detail(format_args!(
         "{} at sequence number {}, version {}, taken {}",
-        args.address,
+        address,
         snapshot.sequence,
         snapshot.version,
         format_timestamp(snapshot.stored_at)
