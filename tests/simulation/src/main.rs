@@ -102,10 +102,10 @@ fn many(arguments: &Arguments) -> ExitCode {
 }
 
 fn find_bugs(bugs: &[PlantedBug], arguments: &Arguments) -> ExitCode {
-    let seeds_max = arguments.seeds;
+    let (from, seeds_max) = (arguments.from, arguments.seeds);
     let mut are_all_found = true;
     for bug in bugs {
-        match find_bug(*bug, 1..seeds_max + 1, arguments.threads) {
+        match find_bug(*bug, from..from.saturating_add(seeds_max), arguments.threads) {
             Some((seed, property, _)) => {
                 println!("{bug:<30} found by seed {seed:>4}: {property}");
             }

@@ -43,8 +43,6 @@ const KINDS: [Fault; 23] = [
     Fault::EnginePanic,
     Fault::FailedDisk,
 ];
-/// How often the kind that reveals a planted bug is added to a run.
-const REVEALING_KIND_COUNT: usize = 3;
 
 /// A scheduled action that ends a fault.
 enum Repair {
@@ -74,16 +72,15 @@ pub struct Nemesis {
 }
 
 impl Nemesis {
-    /// Creates a nemesis with random kinds and a random rate of faults. If a bug is planted, the kind
-    /// that reveals it is among them.
+    /// Creates a nemesis with random kinds and a random rate of faults. A planted bug may choose the kinds.
     pub fn new(mut random: Random, planted_bug: Option<PlantedBug>) -> Self {
         let pause_ms_max = random.within(150..2_500);
         // The cluster is created first.
         let next_at = random.within(500..2_500);
-        let mut kinds: Vec<Fault> = KINDS.into_iter().filter(|_| random.one_in(3)).collect();
-        if let Some(fault) = planted_bug.and_then(PlantedBug::revealed_by) {
-            kinds.extend([fault; REVEALING_KIND_COUNT]);
-        }
+        let kinds = match planted_bug.and_then(PlantedBug::revealed_by) {
+            Some(kinds) => kinds.to_vec(),
+            None => KINDS.into_iter().filter(|_| random.one_in(3)).collect(),
+        };
         Self { next_at, random, pause_ms_max, repairs: Vec::new(), kinds }
     }
 

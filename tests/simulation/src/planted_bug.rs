@@ -63,21 +63,24 @@ impl PlantedBug {
         Self::ALL.iter().find(|(_, known)| *known == name).map(|(bug, _)| *bug)
     }
 
-    /// The kind of fault without which the bug has no effect, if there is one. Each run with the bug has
-    /// such faults. Otherwise the number of runs until it is found would depend on luck.
-    pub(crate) fn revealed_by(self) -> Option<Fault> {
-        match self {
-            Self::Consensus(ConsensusBug::ProposalTermIgnored) => Some(Fault::LeadershipTransfer),
-            Self::Consensus(ConsensusBug::ReadIndexWithoutQuorum) => {
-                Some(Fault::SymmetricPartition)
+    /// The kinds of faults that reveal the bug, if random runs rarely do. Each run with such a bug has only these
+    /// faults, and a small, busy cluster. Otherwise the number of runs until it is found would depend on luck.
+    pub(crate) fn revealed_by(self) -> Option<&'static [Fault]> {
+        use Fault::{
+            EnginePanic, FailedDisk, LeadershipTransfer, PowerLoss, SlowDisk, SymmetricPartition,
+        };
+        Some(match self {
+            Self::Consensus(ConsensusBug::ProposalTermIgnored) => &[LeadershipTransfer],
+            Self::Consensus(ConsensusBug::ReadIndexWithoutQuorum) => &[SymmetricPartition],
+            Self::Consensus(ConsensusBug::VoteNotDurable) => {
+                &[PowerLoss, SlowDisk, LeadershipTransfer]
             }
-            Self::Consensus(ConsensusBug::VoteNotDurable)
-            | Self::Journal(JournalBug::DurableBeforeSync) => Some(Fault::PowerLoss),
+            Self::Journal(JournalBug::DurableBeforeSync) => &[PowerLoss, SlowDisk],
             Self::Consensus(ConsensusBug::FailedReplicaKeepsRunning)
-            | Self::Journal(JournalBug::MessageRepliesNotImported) => Some(Fault::FailedDisk),
-            Self::Consensus(ConsensusBug::UnservableLeadershipKept) => Some(Fault::EnginePanic),
-            _ => None,
-        }
+            | Self::Journal(JournalBug::MessageRepliesNotImported) => &[FailedDisk],
+            Self::Consensus(ConsensusBug::UnservableLeadershipKept) => &[EnginePanic],
+            _ => return None,
+        })
     }
 
     pub(crate) fn of_consensus(self) -> Option<ConsensusBug> {

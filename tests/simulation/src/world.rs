@@ -67,12 +67,14 @@ impl World {
         let faults = Faults::default();
         let run_ms = Arc::new(AtomicU64::new(0));
         let network = Network::new(random.fork(), trace.clone(), faults.clone());
-        let machine_count = 3 + random.below(3);
+        let is_focused = planted_bug.and_then(PlantedBug::revealed_by).is_some();
+        let machine_count = if is_focused { 3 } else { 3 + random.below(3) };
         let partitions = 1 + u16::try_from(random.below(3)).unwrap_or(0);
         let machines = (0..machine_count)
             .map(|_| Machine::new(MachineClock::new(Arc::clone(&run_ms)), random.fork()));
         let machines = machines.collect();
-        let (clients, entities) = (2 + random.below(4), 2 + random.below(8));
+        let (clients, entities) =
+            if is_focused { (9, 3) } else { (2 + random.below(4), 2 + random.below(8)) };
         let clients = usize::try_from(clients).unwrap_or(2);
         Self {
             machines,
