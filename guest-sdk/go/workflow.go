@@ -54,6 +54,7 @@ type Process[Input any] struct {
 	Failure     *Failure `json:"failure"`
 	UndoFailure *Failure `json:"undo_failure"`
 	Action      uint64   `json:"action" doc:"The number of events so far. It identifies the action in progress."`
+	Undone      [][]any  `json:"undone,omitzero" doc:"The results of steps that were undone after a time limit. A repeated undo may need them."`
 }
 
 // Status is running, undoing, stopped, completed or failed. Before the start, its JSON is "new".
@@ -81,7 +82,7 @@ func ExportWorkflow[Input any](summary string, steps ...Step[Input]) Type[Proces
 		Command("start", "Starts the process.", w.start),
 		Command("retry", "Continues a process that could not undo a step.", w.retry),
 		Command("continue", "Gets the results of steps.", w.takeResult),
-		Query("status", "Returns how far the process is.", func(p Process[Input]) Process[Input] { return p }),
+		Query("status", "Returns how far the process is.", func(p Process[Input]) Process[Input] { p.Undone = nil; return p }),
 		processEvent[Input, Input]("started", "The process was started."),
 		processEvent[Input, Failure]("step-failed", "A step has failed, and the steps before it are undone."),
 		processEvent[Input, string]("step-undone", "A step was undone."),
@@ -114,6 +115,11 @@ func (p Process[Input]) next(name string, value any) Process[Input] {
 			p.Results = append(p.Results, []any{failure.Step, nil})
 		}
 	case "step-undone":
+		for _, result := range p.Results {
+			if result[0] == value && p.failedFor(reasonTimeLimit)+p.failedFor(reasonLateResponse) != "" {
+				p.Undone = append(slices.Clip(p.Undone), result)
+			}
+		}
 		p.Results = slices.DeleteFunc(p.Results, func(result []any) bool { return result[0] == value })
 	case "undo-failed":
 		p.UndoFailure, p.Status = &failure, "stopped"
@@ -292,7 +298,7 @@ func (run *processRun[Input]) takeLateResponse(r actionResult) {
 
 func (run *processRun[Input]) progress() Progress[Input] {
 	progress := Progress[Input]{run.ctx.ID, *run.process.Input, map[string]any{}}
-	for _, result := range run.process.Results {
+	for _, result := range slices.Concat(run.process.Undone, run.process.Results) {
 		progress.Results[result[0].(string)] = result[1]
 	}
 	return progress

@@ -106,6 +106,7 @@ for url, body in [(RICHEST, None), (f"{URL}/events/account", None), (f"{URL}/con
     assert statuses == [401, 403, 200], (url, statuses)
 assert send(RICHEST, token(scp=["a", "stead:read"])).status == 200
 assert [send(RICHEST, token(roles=[role])).status for role in ["stead:read", "not stead:read"]] == [200, 403]
+assert send(RICHEST, token(roles=["stead:read"], scp="other")).status == 403
 assert send(f"{URL}/accounts/1").status == 401
 send(f"{ADMIN}/types/account", method="DELETE")
 assert send(RICHEST).status == 404

@@ -12,8 +12,11 @@ STEAD_OPTIONAL(optional_failure, failure);
 STEAD_LIST(result, stead_json);
 STEAD_LIST(results, result);
 // `action` is the number of events so far. It identifies the action in progress.
-STEAD_STRUCT(process, (stead_json, input), (results, results), (stead_string, status), (optional_failure, failure),
+STEAD_STRUCT(process_status, (stead_json, input), (results, results), (stead_string, status), (optional_failure, failure),
              (optional_failure, undo_failure), (uint64_t, action));
+// `undone` has the results of steps that were undone after a time limit. A repeated undo may need them.
+STEAD_STRUCT(process, (stead_json, input), (results, results), (stead_string, status), (optional_failure, failure),
+             (optional_failure, undo_failure), (uint64_t, action), (results, undone, "[]"));
 // The context of a response, or the argument of a timer.
 STEAD_STRUCT(action_id, (stead_string, step), (uint64_t, action), (bool, is_http, "false"), (bool, is_time_limit, "false"),
              (bool, is_escaped, "false"), (uint64_t, deadline_ms, "0"));
@@ -46,26 +49,33 @@ static const stead_step *find_step(const char *name) {
 // The name of a step has no characters that JSON escapes.
 static const char *step_of(const result *of) { return stead_arena_text((stead_bytes){of->items[0] + 1, strlen(of->items[0]) - 2}); }
 
-static const result *find_result(const process *state, const char *step) {
-    for (size_t index = 0; index < state->results.count; index++) {
-        if (equals(step_of(&state->results.items[index]), step)) return &state->results.items[index];
+static const result *find_result(const results *list, const char *step) {
+    for (size_t index = 0; index < list->count; index++) {
+        if (equals(step_of(&list->items[index]), step)) return &list->items[index];
     }
     return NULL;
 }
 
 stead_json stead_step_result(const stead_progress *progress, const char *step) {
-    const result *found = find_result(progress->process, step);
+    const process *state = progress->process;
+    const result *found = find_result(&state->results, step);
+    if (!found) found = find_result(&state->undone, step);
     return found ? found->items[1] : NULL;
 }
 
-static void add_result(process *state, const char *step, stead_json value) {
-    result *added = results_add(&state->results);
+static void add_result(results *list, const char *step, stead_json value) {
+    result *added = results_add(list);
     stead_assign(result_add(added), STEAD_JSON(stead_string, step));
     stead_assign(result_add(added), value);
 }
 
 static void set_failure(optional_failure *field, const failure *value) {
     stead_from_json(STEAD_TYPE(optional_failure), field, value ? stead_to_json(STEAD_TYPE(failure), value) : NULL);
+}
+
+// The step that has failed for this reason, or NULL.
+static const char *failed_for(const process *state, const char *reason) {
+    return state->failure.is_set && equals(state->failure.value.reason, reason) ? state->failure.value.step : NULL;
 }
 
 static void apply(void *untyped, const char *name, const void *event) {
@@ -77,10 +87,11 @@ static void apply(void *untyped, const char *name, const void *event) {
         status = "running";
     } else if (equals(name, "step-failed")) {
         set_failure(&state->failure, event);
-        if (state->failure.value.may_have_effect) add_result(state, state->failure.value.step, NULL);
+        if (state->failure.value.may_have_effect) add_result(&state->results, state->failure.value.step, NULL);
         status = "undoing";
     } else if (equals(name, "step-undone")) {
-        for (const result *undone; (undone = find_result(state, *(const stead_string *)event));) {
+        for (const result *undone; (undone = find_result(&state->results, *(const stead_string *)event));) {
+            if (failed_for(state, TIME_LIMIT) || failed_for(state, LATE_RESPONSE)) add_result(&state->undone, step_of(undone), undone->items[1]);
             results_remove(&state->results, undone - state->results.items);
         }
     } else if (equals(name, "undo-failed")) {
@@ -92,14 +103,9 @@ static void apply(void *untyped, const char *name, const void *event) {
     } else if (equals(name, "completed")) {
         status = "completed";
     } else if (!equals(name, "step-dropped")) {
-        add_result(state, name, *(const stead_json *)event);
+        add_result(&state->results, name, *(const stead_json *)event);
     }
     stead_assign(&state->status, equals(status, "undoing") && !state->results.count ? "failed" : status);
-}
-
-// The step that has failed for this reason, or NULL.
-static const char *failed_for(const process *state, const char *reason) {
-    return state->failure.is_set && equals(state->failure.value.reason, reason) ? state->failure.value.step : NULL;
 }
 
 // The step whose undo is in progress or next, or NULL.
@@ -203,7 +209,7 @@ static void advance(process_run *run, const char *name, const void *event) {
     const char *latest = undoing(&run->state);
     if (equals(run->state.status, "running")) {
         const stead_step *step = steps;
-        while (step->name && (!step->action || find_result(&run->state, step->name))) step++;
+        while (step->name && (!step->action || find_result(&run->state.results, step->name))) step++;
         if (step->name) start_action(run, step, step->time_limit_ms);
         else record(run, "completed", NULL);
     } else if (latest) {
@@ -304,7 +310,8 @@ static void retry(const process *state, stead_context *ctx, const stead_none *) 
 }
 
 static void show_status(const process *state, stead_context *ctx, const stead_none *) {
-    stead_reply(ctx, STEAD_TYPE(process), state->action ? state : &(process){.status = "new"});
+    const char *status = state->action ? state->status : "new";
+    stead_reply(ctx, STEAD_TYPE(process_status), &(process_status){state->input, state->results, status, state->failure, state->undo_failure, state->action});
 }
 
 static stead_member event_kind(const char *name, const stead_type *body, const char *summary) {
@@ -320,7 +327,7 @@ const stead_definition *stead_workflow(const stead_type *input, const char *summ
         {STEAD_ROLE_COMMAND, "start", "Starts the process.", input, STEAD_TYPE(stead_none), start},
         STEAD_COMMAND(process, "retry", retry, stead_none, stead_none, "Continues a process that could not undo a step."),
         STEAD_COMMAND(process, "continue", take_result, stead_json, stead_none, "Gets the results of steps."),
-        STEAD_QUERY(process, "status", show_status, stead_none, process, "Returns how far the process is."),
+        STEAD_QUERY(process, "status", show_status, stead_none, process_status, "Returns how far the process is."),
         event_kind("started", input, "The process was started."),
         event_kind("step-failed", STEAD_TYPE(failure), "A step has failed, and the steps before it are undone."),
         event_kind("step-undone", STEAD_TYPE(stead_string), "A step was undone."),

@@ -15,14 +15,17 @@ const ESCAPED_KEYS = ' (idempotency keys end with /escaped)';
 const RETRY_MS = 60_000;
 
 export function workflow({ summary, input, steps, removed = [] }) {
-  const state = z.object({
+  const results = z.array(z.tuple([z.string(), z.unknown()]));
+  const status = z.object({
     input: input.nullable(),
-    results: z.array(z.tuple([z.string(), z.unknown()])),
+    results,
     status: z.enum(['new', 'running', 'undoing', 'stopped', 'completed', 'failed']),
     failure: Failure.nullable(),
     undo_failure: Failure.nullable(),
     action: z.int().nonnegative().describe('The number of events so far. It identifies the action in progress.'),
   });
+  // The results of steps that were undone after a time limit. A repeated undo may need them.
+  const state = status.extend({ undone: results.optional() });
   const initial = () => ({ input: null, results: [], status: 'new', failure: null, undo_failure: null, action: 0 });
   const type = entity({ summary, state, initial });
   const names = [...steps.map((step) => step.name), ...removed];
@@ -47,7 +50,7 @@ export function workflow({ summary, input, steps, removed = [] }) {
       if (isInProgress(process, actionId)) advance(run, process, ...resultEvent(run, names, process, actionId, body));
       else if (ctx.sender.kind === 'response') takeLateResponse(run, process, actionId, body);
     })
-    .query('status', { summary: 'Returns how far the process is.', reply: state }, (process) => process);
+    .query('status', { summary: 'Returns how far the process is.', reply: status }, (process) => ({ ...process, undone: undefined }));
 }
 
 function eventKinds(input, stepNames) {
@@ -71,7 +74,11 @@ function next(process, name, value) {
   switch (name) {
     case 'started': return changed({ input: value, status: 'running' });
     case 'step-failed': return { ...undoing(value.may_have_effect ? [...results, [value.step, null]] : results), failure: value };
-    case 'step-undone': return undoing(results.filter(([step]) => step !== value));
+    case 'step-undone': {
+      const after = undoing(results.filter(([step]) => step !== value));
+      if (![TIME_LIMIT, LATE_RESPONSE].includes(process.failure?.reason)) return after;
+      return { ...after, undone: [...process.undone ?? [], ...results.filter(([step]) => step === value)] };
+    }
     case 'undo-failed': return changed({ undo_failure: value, status: 'stopped' });
     case 'retried': return changed({ undo_failure: null, status: 'undoing' });
     case 'completed': return changed({ status: 'completed' });
@@ -126,7 +133,7 @@ function takeLateResponse(run, process, actionId, body) {
 
 const findUndo = (steps, step) => steps.find(({ name }) => name === step)?.undo;
 
-const progressOf = ({ ctx }, process) => ({ id: ctx.id, input: process.input, results: new Map(process.results) });
+const progressOf = ({ ctx }, process) => ({ id: ctx.id, input: process.input, results: new Map([...process.undone ?? [], ...process.results]) });
 
 /** The host of a URL, or the address of an entity. */
 const receiver = (target = '') => (/^https?:/.test(target) ? target.split('/')[2] : target);

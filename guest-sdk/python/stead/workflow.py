@@ -63,13 +63,19 @@ class _Failure:
 
 
 @dataclass
-class _Process:
+class _Status:
     input: Any = None
     results: list[list] = field(default_factory=list)
     status: Literal["new", "running", "undoing", "stopped", "completed", "failed"] = "new"
     failure: _Failure | None = None
     undo_failure: _Failure | None = None
     action: int = 0  # The number of events so far. It identifies the action in progress.
+
+
+@dataclass
+class _Process(_Status):
+    # The results of steps that were undone after a time limit. A repeated undo may need them.
+    undone: list[list] = field(default_factory=list)
 
     def apply(self, value, name):
         self.action += 1
@@ -80,6 +86,8 @@ class _Process:
                 self.results += [[value.step, None]] if value.may_have_effect else []
                 self.failure, self.status = value, "undoing" if self.results else "failed"
             case "step-undone":
+                if self.failed_for(_TIME_LIMIT) or self.failed_for(_LATE_RESPONSE):
+                    self.undone = self.undone + [result for result in self.results if result[0] == value]
                 self.results = [result for result in self.results if result[0] != value]
                 self.status = "undoing" if self.results else "failed"
             case "undo-failed":
@@ -108,7 +116,8 @@ class Workflow:
 
     def __init__(self, input_type: type, *steps: Step, removed: Sequence[str] = ()):
         self._steps = {step.name: step for step in steps}
-        state = codec_of(make_dataclass("Process", [("input", input_type | None, None)], bases=(_Process,)))
+        fields = [("input", input_type | None, None)]
+        state, status = (codec_of(make_dataclass("Process", fields, bases=(base,))) for base in (_Process, _Status))
         definition = self._stead_definition = Definition(summary(input_type), state)
         nothing = body_codec(None)
         definition.commands = {
@@ -116,7 +125,7 @@ class Workflow:
             "retry": Operation("Continues a process that could not undo a step.", nothing, nothing, self._retry),
             "continue": Operation("Gets the results of steps.", codec_of(Any), nothing, self._continue),
         }
-        definition.queries["status"] = Operation("Returns how far the process is.", nothing, state, lambda process, *_: process)
+        definition.queries["status"] = Operation("Returns how far the process is.", nothing, status, lambda process, *_: process)
         for name, hint, text in [
             ("started", input_type, "The process was started."),
             ("step-failed", _Failure, "A step has failed, and the steps before it are undone."),
@@ -196,7 +205,7 @@ class _Run:
         return self.steps[step].undo if step in self.steps else None
 
     def progress(self) -> Progress:
-        return Progress(self.ctx.id, self.process.input, dict(self.process.results))
+        return Progress(self.ctx.id, self.process.input, dict(self.process.undone + self.process.results))
 
     def record(self, name: str, value: Any = None) -> None:
         self.ctx.record(NamedEvent(name, value))

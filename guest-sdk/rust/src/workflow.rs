@@ -186,6 +186,7 @@ pub struct Progress<'a, W> {
     id: &'a str,
     input: &'a W,
     results: &'a [(String, Value)],
+    undone: &'a [(String, Value)],
 }
 
 impl<W> Progress<'_, W> {
@@ -199,7 +200,7 @@ impl<W> Progress<'_, W> {
     /// has none.
     #[must_use]
     pub fn result(&self, step: &str) -> &Value {
-        let result = self.results.iter().find(|(name, _)| name == step);
+        let result = self.results.iter().chain(self.undone).find(|(name, _)| name == step);
         result.map_or(&Value::Null, |(_, result)| result)
     }
 }

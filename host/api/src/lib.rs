@@ -49,8 +49,8 @@ pub use deployments::{ComponentInfo, DeployError, DeployedType, VersionInfo};
 pub use feed::{FeedEvent, FeedPage, FeedQuery};
 pub use history::{EntitySnapshot, EventPage, StoredEvent};
 pub use status::{
-    DeadLetter, EntityStatus, EntityTimer, NodeCounters, NodeStatus, SubscriptionStatus,
-    TimerReport,
+    DeadLetter, EntityStatus, EntityTimer, NodeCounters, NodeStatus, PRIVATE_DETAIL,
+    SubscriptionStatus, TimerReport,
 };
 pub use subscription_problems::{
     ProblemCount, ProblemsBySubscription, SubscriptionProblems, SubscriptionReport,

@@ -3,6 +3,9 @@
 use serde::{Deserialize, Serialize};
 use stead_model::{EntityType, SequenceNumber, TimestampMs};
 
+/// Begins the end of a node's problem that names an entity. Health checks need no token, so they omit that end.
+pub const PRIVATE_DETAIL: &str = "; for example ";
+
 /// The status of an entity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

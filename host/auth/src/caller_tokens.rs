@@ -159,10 +159,13 @@ fn is_for_audience(claims: &Map<String, Value>, audience: &str) -> bool {
             .any(|client| audience.split_whitespace().any(|id| id == client))
 }
 
-/// Providers differ in the name of the claim. Entra ID gives services `roles` in place of scopes.
+/// Providers differ in the name of the claim. Entra ID gives services `roles` in place of scopes. A token with
+/// scopes is delegated: its roles are the user's, and were not granted to the client.
 fn scopes(claims: &Map<String, Value>) -> impl Iterator<Item = &str> {
     let scopes = texts(claims, "scope").chain(texts(claims, "scp"));
-    scopes.flat_map(str::split_whitespace).chain(texts(claims, "roles"))
+    let is_delegated = claims.contains_key("scope") || claims.contains_key("scp");
+    let roles = texts(claims, "roles").filter(move |_| !is_delegated);
+    scopes.flat_map(str::split_whitespace).chain(roles)
 }
 
 /// The values of a claim that is a text, or an array of texts.

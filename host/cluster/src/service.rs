@@ -335,6 +335,13 @@ impl Service for Cluster {
         sql: String,
     ) -> BoxFuture<'_, Result<SequenceNumber, ViewError>> {
         Box::pin(async move {
+            let reads_deletions = |line: &str| line.to_ascii_lowercase().contains("/@deleted");
+            if let Some(index) = sql.lines().position(reads_deletions)
+                && !self.0.core.level.reaches(FormatLevel::DELETIONS).await
+            {
+                let reason = needs_deletions_level("the event @deleted");
+                return Err(ViewError::Definition { line: index as u64 + 1, reason });
+            }
             let rules = match self.0.core.level.reaches(FormatLevel::READERS).await {
                 true => ViewRules::Second,
                 false => ViewRules::First,

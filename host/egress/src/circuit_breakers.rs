@@ -17,6 +17,7 @@ struct Breaker {
     failures: u32,
     /// When the next request may test the host.
     next_test: Instant,
+    last_error: String,
 }
 
 /// The circuit breakers of all hosts.
@@ -28,34 +29,39 @@ impl CircuitBreakers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a request to a host may pass. The request that tests an open circuit passes once.
-    pub fn try_pass(&self, host: &str, now: Instant) -> bool {
+    /// Lets a request to a host pass, or returns the host's last error. The request that tests an open circuit passes once.
+    pub fn try_pass(&self, host: &str, now: Instant) -> Result<(), String> {
         match self.hosts().get_mut(host) {
             Some(breaker) if breaker.failures >= FAILURES_MAX => {
-                let is_test = now >= breaker.next_test;
-                if is_test {
-                    breaker.next_test = now + OPEN_TIME;
+                if now < breaker.next_test {
+                    return Err(breaker.last_error.clone());
                 }
-                is_test
+                breaker.next_test = now + OPEN_TIME;
+                Ok(())
             }
-            _ => true,
+            _ => Ok(()),
         }
     }
 
-    /// Records whether a host has responded.
-    pub fn record(&self, host: &str, has_responded: bool, now: Instant) {
+    /// Records that a host has responded, or how it has failed.
+    pub fn record(&self, host: &str, error: Option<&str>, now: Instant) {
         let mut hosts = self.hosts();
-        if has_responded {
+        let Some(error) = error else {
             hosts.remove(host);
             return;
-        }
+        };
         if hosts.len() >= HOSTS_MAX {
             hosts.retain(|_, breaker| breaker.failures >= FAILURES_MAX && breaker.next_test > now);
         }
         let next_test = now + OPEN_TIME;
-        let breaker = hosts.entry(host.into()).or_insert(Breaker { failures: 0, next_test });
+        let breaker = hosts.entry(host.into()).or_insert(Breaker {
+            failures: 0,
+            next_test,
+            last_error: String::new(),
+        });
         breaker.failures = breaker.failures.saturating_add(1);
         breaker.next_test = next_test;
+        error.clone_into(&mut breaker.last_error);
     }
 }
 
@@ -67,13 +73,14 @@ mod tests {
     fn failing_host_gets_one_request_at_a_time() {
         let (breakers, now) = (CircuitBreakers::default(), Instant::now());
         for _ in 0..FAILURES_MAX {
-            assert!(breakers.try_pass("a", now));
-            breakers.record("a", false, now);
+            assert_eq!(breakers.try_pass("a", now), Ok(()));
+            breakers.record("a", Some("status 503"), now);
         }
-        assert!(!breakers.try_pass("a", now) && breakers.try_pass("b", now));
+        assert_eq!(breakers.try_pass("a", now), Err("status 503".into()));
+        assert_eq!(breakers.try_pass("b", now), Ok(()));
         let later = now + OPEN_TIME;
-        assert!(breakers.try_pass("a", later) && !breakers.try_pass("a", later));
-        breakers.record("a", true, later);
-        assert!(breakers.try_pass("a", later));
+        assert!(breakers.try_pass("a", later).is_ok() && breakers.try_pass("a", later).is_err());
+        breakers.record("a", None, later);
+        assert_eq!(breakers.try_pass("a", later), Ok(()));
     }
 }

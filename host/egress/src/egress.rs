@@ -139,16 +139,17 @@ impl Egress {
             return Err(AttemptError::Failed(reason));
         }
         let Ok(_permit) = in_progress.try_acquire() else { return Err(AttemptError::Busy) };
-        if !breakers.try_pass(&authority, Instant::now()) {
-            return Err(AttemptError::Failed(format!("{authority} keeps failing")));
+        if let Err(error) = breakers.try_pass(&authority, Instant::now()) {
+            return Err(AttemptError::Failed(format!("{authority} keeps failing: {error}")));
         }
         let exchange = tokio::time::timeout(options.timeout, self.exchange(request)).await;
         let result = exchange.unwrap_or_else(|_| {
             let timeout_ms = options.timeout.as_millis();
             Err(Failure::OfService(format!("no response within {timeout_ms} ms")))
         });
-        let has_responded = !matches!(result, Err(Failure::OfService(_)));
-        breakers.record(&authority, has_responded, Instant::now());
+        let error =
+            if let Err(Failure::OfService(reason)) = &result { Some(&**reason) } else { None };
+        breakers.record(&authority, error, Instant::now());
         match result {
             Ok(reply) => Ok(Ok(reply)),
             Err(Failure::Final(rejection)) => Ok(Err(rejection)),

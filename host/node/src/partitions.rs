@@ -298,7 +298,8 @@ impl<G: ActorGuests> Partitions<G> {
         let example = self.0.queue.tasks().find_map(PartitionActor::stuck_timer)?;
         let count = self.counters().stuck_timers;
         Some(format!(
-            "timers keep failing ({count}), such as {example}; `stead timers` shows and cancels them"
+            "timers keep failing ({count}); `stead timers` shows and cancels them{}{example}",
+            stead_api::PRIVATE_DETAIL
         ))
     }
 

@@ -1,7 +1,7 @@
 //! The SQLite database of a view. Its rows and its positions in the feeds change in one transaction.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -73,6 +73,8 @@ pub struct ViewDatabase {
     time_limit: TimeLimit,
     /// The last event whose statements took too long. The process may have been paused, so it is tried again.
     interrupted: Option<(PartitionId, FeedPosition)>,
+    /// The deletions whose statements have failed since the last commit. A transaction that is repeated skips them.
+    failed_deletions: BTreeSet<(PartitionId, FeedPosition)>,
     is_stopped: Arc<AtomicBool>,
     planted_bug: Option<PlantedBug>,
 }
@@ -229,6 +231,7 @@ impl ViewDatabase {
             failures,
             time_limit,
             interrupted: None,
+            failed_deletions: BTreeSet::new(),
             is_stopped,
             planted_bug,
         })
@@ -355,8 +358,12 @@ impl ViewDatabase {
                 continue;
             };
             let sequence = event.event.sequence.get();
+            let is_deletion = event.event.name == Event::DELETED;
+            if is_deletion && self.failed_deletions.contains(&(partition, event.position)) {
+                continue;
+            }
             // The rows of an ignored entity must be deleted, too.
-            if !self.failures.is_empty() && event.event.name != Event::DELETED {
+            if !self.failures.is_empty() && !is_deletion {
                 let failure = self.failures.get(&event.address.to_string());
                 if failure.is_some_and(|failure| failure.sequence <= sequence) {
                     continue;
@@ -394,6 +401,7 @@ impl ViewDatabase {
                 }
                 Err(EventError::Storage(error)) => return Err(error.into()),
             };
+            self.failed_deletions.extend(is_deletion.then_some((partition, event.position)));
             let (entity, event) = (event.address.to_string(), event.event.name.clone());
             if self.failures.len() >= FAILED_ENTITIES_MAX {
                 return Err(DatabaseError::TooManyFailures(format!(
@@ -435,6 +443,7 @@ impl ViewDatabase {
         drop(save);
         transaction.commit()?;
         self.revision += 1;
+        self.failed_deletions.retain(|(partition, failed)| positions.get(partition) < Some(failed));
         (self.events, self.saved_failures) = (events, self.failures.len());
         self.positions.extend(positions);
         Ok(applied)

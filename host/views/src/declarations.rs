@@ -5,7 +5,7 @@ use rusqlite::{Connection, config::DbConfig};
 use crate::definition::SqlStatement;
 
 /// The types with SQLite's numeric affinity whose values are numbers, or texts that never look like numbers.
-const NUMERIC_TYPES: [&str; 8] = ["num", "dec", "bool", "bit", "date", "time", "money", "serial"];
+const NUMERIC_TYPES: [&str; 7] = ["num", "dec", "bool", "bit", "date", "time", "money"];
 /// What gives each node another value.
 const VOLATILE: [&str; 7] = [
     "random(",
@@ -101,6 +101,11 @@ impl Column {
     /// Warns of a type such as `string` or `uuid`, which SQLite doesn't know.
     pub fn warning(&self) -> Option<String> {
         let Self { table, name, declared_type, .. } = self;
+        if self.type_has(&["serial"]) {
+            return Some(format!(
+                "SQLite doesn't number the rows in {table}.{name}; declare the column as `integer primary key`"
+            ));
+        }
         let is_unknown = self.affinity() == Affinity::Numeric
             && !self.type_has(&NUMERIC_TYPES)
             && declared_type != "any";
@@ -129,6 +134,14 @@ impl ForeignKeys {
             "the foreign keys of {table} aren't checked, because a row may refer to one that comes later{actions}"
         )
     }
+}
+
+/// Whether a statement has `replace into` or `on conflict replace`.
+pub fn replaces_rows(statement: &SqlStatement) -> bool {
+    let sql = statement.sql.to_ascii_lowercase();
+    let words = sql.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
+    let words: Vec<_> = words.collect();
+    words.windows(2).any(|pair| matches!(pair, ["replace", "into"] | ["conflict", "replace"]))
 }
 
 /// Warns of a statement that stores the clock or a random value.

@@ -196,9 +196,7 @@ impl ViewDefinition {
             )),
             (CommentKind::Header(header), None) => Ok(Some(header)),
             (CommentKind::Misplaced(header), None) if takes_misplaced => {
-                if !comment.is_own_line {
-                    warn("is read as the header of the statements that follow it");
-                }
+                warn("is read as the header of the statements that follow it");
                 Ok(Some(header))
             }
             (CommentKind::Misplaced(_) | CommentKind::Doubtful, _) => {
@@ -340,7 +338,10 @@ impl ViewDefinition {
             warnings.push((line_of(column.schema_row), column.warning()));
         }
         let keys = declarations::foreign_keys(database)?;
+        // Replacing a row would delete the rows that refer to it.
+        let replaces = self.schema.iter().chain(for_events()).any(declarations::replaces_rows);
         self.has_key_actions = self.rules == ViewRules::Second
+            && !replaces
             && keys.iter().any(|keys| keys.has_action)
             && self.compiles_with_key_actions(database)?;
         for keys in keys {
@@ -850,6 +851,10 @@ mod tests {
         for (sql, warning) in [
             ("create table u (a string);", "line 2: SQLite has no type `string`, so u.a"),
             ("create table u (a varchar(9), b decimal(9, 2), c datetime, d boolean, e);", ""),
+            (
+                "create table u (a serial primary key);",
+                "line 2: SQLite doesn't number the rows in u.a",
+            ),
             ("create virtual table u using fts5(a);", ""),
             (
                 "create table u (a default CURRENT_TIMESTAMP);",

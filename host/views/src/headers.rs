@@ -101,6 +101,9 @@ fn classify_line(text: &str) -> CommentKind<'_> {
         (Some(keyword), Some(content)) if begins_as_header(keyword, content) => {
             CommentKind::Header(Header { keyword, content })
         }
+        (Some(Keyword::On), Some(content)) if !content.is_empty() && !content.contains(' ') => {
+            CommentKind::Doubtful
+        }
         (Some(keyword), None) if !rest.starts_with(['-', '_']) => {
             let content = rest.trim_start_matches(|c: char| !c.is_alphanumeric());
             let is_header = match keyword {
@@ -110,7 +113,14 @@ fn classify_line(text: &str) -> CommentKind<'_> {
                     None => word == "query" && is_name(content),
                 },
             };
-            if is_header { CommentKind::Malformed(NEEDS_COLON) } else { CommentKind::Prose }
+            let mut first_words = content.split_whitespace().take(2);
+            let names_event = keyword == Keyword::On
+                && first_words.any(|word| is_event_list(word.trim_end_matches([':', ';'])));
+            match (is_header, names_event) {
+                (true, _) => CommentKind::Malformed(NEEDS_COLON),
+                (false, true) => CommentKind::Doubtful,
+                (false, false) => CommentKind::Prose,
+            }
         }
         // The keyword may be mistyped.
         (None, Some(content)) if is_event_list(content) => CommentKind::Doubtful,
@@ -199,6 +209,9 @@ mod tests {
         let malformed = ["-- on a/b, c/d", "-- ON; a/b", "-- query all", "-- Query top(n integer)"];
         check(&malformed, ViewRules::Second, &CommentKind::Malformed(NEEDS_COLON));
         let doubtful = ["-- onn: a/b", "/* on a/b */", "/* Deposits.\n on: a/b */"];
+        check(&doubtful, ViewRules::Second, &CommentKind::Doubtful);
+        let doubtful =
+            ["-- on a/b:", "-- on a/b;", "-- on a/b -- why", "-- on event: a/b", "-- On: a.b"];
         check(&doubtful, ViewRules::Second, &CommentKind::Doubtful);
     }
 

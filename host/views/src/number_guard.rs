@@ -100,7 +100,13 @@ impl EventNumbers {
         let mut numbers = Self::default();
         for text in texts {
             match ViewParameter::of_number(text) {
-                ViewParameter::Integer(integer) => numbers.integers.insert(integer),
+                ViewParameter::Integer(integer) => {
+                    // SQLite's JSON functions read such an integer as a real number.
+                    if text.contains(['.', 'e', 'E']) {
+                        numbers.rounded.extend(text.parse().map(leading_digits));
+                    }
+                    numbers.integers.insert(integer)
+                }
                 ViewParameter::Real(real) => numbers.real_bits.insert(real.to_bits()),
                 _ => {
                     numbers.rounded.extend(text.parse().map(leading_digits));
@@ -112,7 +118,7 @@ impl EventNumbers {
     }
 
     fn is_rounded(&self, value: ValueRef<'_>, column: &Column) -> bool {
-        let has_texts = !self.texts.is_empty();
+        let has_texts = !self.rounded.is_empty();
         let is_rounded = |real: f64, may_overflow: bool| {
             !self.real_bits.contains(&real.to_bits())
                 && (may_overflow && real.abs() >= OVERFLOW_MIN

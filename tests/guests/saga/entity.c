@@ -15,7 +15,7 @@ static stead_action reserve(const stead_progress *order) {
 static stead_action release(const stead_progress *order) { return (stead_action){.message = {stock(order->input), "release"}}; }
 static stead_action pause(const stead_progress *) { return (stead_action){.wait_ms = 1000}; }
 static stead_action charge(const stead_progress *order) { return (stead_action){.request = {"PUT", URL, stead_step_result(order, "reserve")}}; }
-static stead_action refund(const stead_progress *) { return (stead_action){.request = {"DELETE", URL}}; }
+static stead_action refund(const stead_progress *order) { return (stead_action){.request = {"DELETE", URL, stead_step_result(order, "reserve")}}; }
 
 STEAD_EXPORT_WORKFLOW(Order, "",
     {"approve"},

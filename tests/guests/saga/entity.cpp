@@ -23,7 +23,7 @@ STEAD_EXPORT(stead::Workflow<Order>("", {
     {
         .name = "charge",
         .action = [](auto &order) { return stead::HttpRequest{"PUT", url, order.result("reserve")}; },
-        .undo = [](auto &) { return stead::HttpRequest{"DELETE", url}; },
+        .undo = [](auto &order) { return stead::HttpRequest{"DELETE", url, order.result("reserve")}; },
         .time_limit = 5s,
     },
 }))

@@ -34,7 +34,9 @@ var _ = stead.ExportWorkflow("",
 		Do: func(p progress) stead.Action {
 			return stead.HTTPRequest{Method: "PUT", URL: url, Body: p.Results["reserve"]}
 		},
-		Undo:      func(progress) stead.Action { return stead.HTTPRequest{Method: "DELETE", URL: url} },
+		Undo: func(p progress) stead.Action {
+			return stead.HTTPRequest{Method: "DELETE", URL: url, Body: p.Results["reserve"]}
+		},
 		TimeLimit: 5 * time.Second,
 	},
 )

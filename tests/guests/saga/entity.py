@@ -25,7 +25,7 @@ workflow = Workflow(
     Step(
         "charge",
         lambda order: HttpRequest("PUT", URL, order.results["reserve"]),
-        undo=lambda _: HttpRequest("DELETE", URL),
+        undo=lambda order: HttpRequest("DELETE", URL, order.results["reserve"]),
         time_limit_ms=5000,
     ),
     removed=["approve"],

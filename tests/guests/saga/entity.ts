@@ -18,7 +18,7 @@ export default workflow({
     {
       name: 'charge',
       action: ({ results }) => ({ method: 'PUT', url, body: results.get('reserve') }),
-      undo: () => ({ method: 'DELETE', url }),
+      undo: ({ results }) => ({ method: 'DELETE', url, body: results.get('reserve') }),
       timeLimitMs: 5000,
     },
   ],

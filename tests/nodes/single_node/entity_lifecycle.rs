@@ -74,8 +74,11 @@ async fn purge_forgets_answers_and_drops_late_responses() {
     for address in ["jar/a", "jar/reborn"] {
         send(&node, address, "ask").await;
     }
+    let zero = json!({"n": 0});
+    let generated = node.call("jar/a", "add", &zero).await.header("stead-request-id").to_owned();
     assert_eq!(purge().await, 7);
     assert_eq!(add_seven().await.json()["code"], "entity-purged");
+    assert_eq!(node.call_with_key("jar/a", "add", &generated, &zero).await.status, 410);
     assert_eq!(purge().await, 7);
     send(&node, "jar/reborn", "purge").await;
     send(&node, "jar/reborn", "ask").await;
@@ -219,6 +222,8 @@ async fn timers_show_their_zones_and_failures() {
     send(&node, "jar/a", "arm").await;
     let is_named = async || node.status().await.problems.concat().contains(r#""doomed" of jar/a"#);
     node.wait_until("the failing timer is a problem", is_named).await;
+    let public = node.admin_get("/readyz").await.text();
+    assert!(public.contains("timers keep failing") && !public.contains("jar/a"), "{public}");
     let timers = node.admin_get_json("/entities/jar/a/timers").await["timers"].clone();
     let due_minutes = timers[0]["due"].as_u64().map(|ms| ms / 60_000 % (24 * 60));
     assert_eq!((due_minutes, &timers[0]["failures"]), (Some(3 * 60 + 30), &json!(0)), "{timers}");

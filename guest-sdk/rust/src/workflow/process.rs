@@ -43,6 +43,9 @@ pub struct Process<W> {
     undo_failure: Option<Failure>,
     /// The number of events so far. It identifies the action in progress.
     action: u64,
+    /// The results of steps that were undone after a time limit. A repeated undo may need them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    undone: Vec<(String, Value)>,
 }
 
 /// How far a process is.
@@ -82,6 +85,7 @@ impl<W> Default for Process<W> {
             failure: None,
             undo_failure: None,
             action: 0,
+            undone: Vec::new(),
         }
     }
 }
@@ -115,8 +119,8 @@ impl<W: Workflow> Run<'_, W> {
     }
 
     fn progress(&self) -> Option<Progress<'_, W>> {
-        let Process { input, results, .. } = &self.process;
-        Some(Progress { id: self.context.id(), input: input.as_ref()?, results })
+        let Process { input, results, undone, .. } = &self.process;
+        Some(Progress { id: self.context.id(), input: input.as_ref()?, results, undone })
     }
 
     fn undo_of(&self, step: &str) -> Option<Action> {
@@ -342,7 +346,7 @@ impl<W: Workflow> Entity for Process<W> {
 
     fn handle_query(&self, _: &QueryContext, query: &str, _: &[u8]) -> Result<Vec<u8>, Rejection> {
         match query {
-            STATUS => Ok(self.encode()),
+            STATUS => Ok(Self { undone: Vec::new(), ..self.clone() }.encode()),
             _ => unknown("query", query),
         }
     }
@@ -363,6 +367,10 @@ impl<W: Workflow> Entity for Process<W> {
                 self.status = self.status_while_undoing();
             }
             ProcessEvent::StepUndone(step) => {
+                if self.failed_for(TIME_LIMIT).or(self.failed_for(LATE_RESPONSE)).is_some() {
+                    self.undone
+                        .extend(self.results.iter().find(|(name, _)| *name == step).cloned());
+                }
                 self.results.retain(|(name, _)| *name != step);
                 self.status = self.status_while_undoing();
             }

@@ -33,8 +33,6 @@ pub(super) enum Route {
     /// The proxy opens a tunnel to the host's name. It may resolve the name to any address, but TLS sends the request
     /// only to a server with a certificate for the name.
     TunnelToName(Intercept),
-    /// The proxy opens a tunnel to an address that was checked. Without TLS, nothing else verifies the server.
-    TunnelToAddress(Intercept),
 }
 
 /// Opens the TCP connections of a client.
@@ -64,7 +62,8 @@ impl Connector {
         Ok(match self.proxies.find(url)? {
             None => Route::Direct,
             Some(proxy) if url.scheme_str() == Some("https") => Route::TunnelToName(proxy),
-            Some(proxy) if self.resolver.0.is_some() => Route::TunnelToAddress(proxy),
+            // Without TLS, nothing verifies that the proxy has chosen an allowed address.
+            Some(_) if self.resolver.0.is_some() => Route::Direct,
             Some(proxy) => Route::Forward(proxy),
         })
     }
@@ -89,14 +88,6 @@ impl Connector {
             Route::TunnelToName(proxy) => {
                 self.check_known_addresses(host).await?;
                 self.tunnel(&proxy, url).await
-            }
-            Route::TunnelToAddress(proxy) => {
-                let addresses = self.resolver.allowed(host).await?;
-                let address = addresses.iter().min_by_key(|address| address.is_ipv6());
-                let address = address.ok_or(ForbiddenAddress)?.ip();
-                let target = SocketAddr::new(address, url.port_u16().unwrap_or(80));
-                let target = Uri::try_from(format!("http://{target}"))?;
-                self.tunnel(&proxy, target).await
             }
         }
     }

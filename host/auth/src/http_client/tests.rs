@@ -88,14 +88,11 @@ async fn proxy_gets_no_request_for_a_forbidden_address() {
 
 /// The proxy could resolve the name to another address than the one that was checked.
 #[tokio::test]
-async fn checked_client_names_the_address_without_tls() {
-    let (heads, error) =
-        send(Method::GET, "http://localhost:81/b", true, Some(|address| address.is_ipv4())).await;
-    let [tunnel, request] = heads.as_slice() else { panic!("{heads:?} {error}") };
+async fn checked_client_uses_no_proxy_without_tls() {
+    let (heads, error) = send(Method::GET, "http://SERVER/b", true, Some(|_| true)).await;
+    let [request] = heads.as_slice() else { panic!("{heads:?} {error}") };
     assert!(
-        tunnel.starts_with("connect 127.0.0.1:81 ") && tunnel.contains(CREDENTIALS),
-        "{tunnel}"
+        request.starts_with("get /b ") && !request.contains("proxy-authorization"),
+        "{request}"
     );
-    assert!(request.starts_with("get /b ") && request.contains("host: localhost:81"), "{request}");
-    assert!(!request.contains("proxy-authorization"), "{request}");
 }

@@ -162,6 +162,13 @@ impl ValueTypes {
         if (self.integer || self.number) && is_number(text, self.number) {
             return verbatim();
         }
+        if self.integer
+            && !self.string
+            && is_number(text, true)
+            && let Some(whole) = stead_api::whole_number(text)
+        {
+            return Some(whole.to_string().into_bytes());
+        }
         if self.boolean && matches!(text, "true" | "false") {
             return verbatim();
         }
@@ -294,6 +301,7 @@ mod tests {
     fn mismatching_values_are_refused_with_the_reason() {
         check("limit", &["five"], Err(r#"limit is "five", but must be an integer"#));
         check("limit", &["1.5"], Err(r#"limit is "1.5", but must be an integer"#));
+        check("limit", &["1e3"], Ok("1000"));
         check("limit", &["+1"], Err(r#"limit is "+1", but must be an integer"#));
         check("limit", &[" 1"], Err(r#"limit is " 1", but must be an integer"#));
         check("limit", &["007"], Err(r#"limit is "007", but must be an integer"#));

@@ -23,6 +23,9 @@ pub async fn alive() -> Json<Value> {
 /// when it has its replicas.
 pub async fn ready(State(service): State<Arc<dyn Service>>, uri: Uri) -> (StatusCode, Json<Value>) {
     let NodeStatus { mut ready, mut problems, .. } = service.node_status();
+    for problem in &mut problems {
+        problem.truncate(problem.find(stead_api::PRIVATE_DETAIL).unwrap_or(problem.len()));
+    }
     if ready && uri.query() == Some("replicated") && service.awaits_replicas().await {
         ready = false;
         problems.push(

@@ -116,7 +116,7 @@ async fn unknown_admin_route_gets_list_of_routes() {
         ("POST", "/healthz", "GET,HEAD"),
         ("GET", "/components", "POST"),
         ("POST", "/types/cart", "GET,HEAD,PUT,DELETE"),
-        ("DELETE", "/entities/cart/1/snapshot", "GET,HEAD,POST"),
+        ("PUT", "/entities/cart/1/snapshot", "GET,HEAD,POST,DELETE"),
     ] {
         let response = send(at, method, path, &[], b"").await;
         response.problem(405, "method-not-allowed");

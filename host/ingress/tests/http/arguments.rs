@@ -91,7 +91,7 @@ async fn conflicting_path_and_body_are_refused() {
     let server = Server::ingress(&service, IngressOptions::default()).await;
     let at = server.address;
     let json = [("content-type", "application/json")];
-    for body in [r#"{"sku": "b"}"#, r#"["b"]"#, r#""b""#, r#"{"sku"#, "null", "\u{feff}{}"] {
+    for body in [r#"{"sku": "b"}"#, r#"["b"]"#, r#""b""#, r#"{"sku"#, "null"] {
         let response = send(at, "PUT", "/carts/7/items/a", &json, body.as_bytes()).await;
         response.problem(400, "malformed-argument");
     }

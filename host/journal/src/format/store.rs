@@ -130,7 +130,7 @@ pub(crate) struct ReplyRow<'a> {
     pub(crate) details: Extension<ReplyDetails>,
 }
 
-/// What else is known about the answer under a caller's key.
+/// What else is known about the answer to a caller.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplyDetails {
     /// The reply is a sealed [`RejectionRecord`].

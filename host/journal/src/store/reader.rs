@@ -18,7 +18,7 @@ use super::{
 use crate::{
     JournalError,
     format::{
-        Kind,
+        DecodeError, Kind,
         store::{EntityRow, EventRow, ReplyRow, SnapshotRow},
         unseal,
     },
@@ -264,16 +264,7 @@ impl StoreReader {
                     let Some(row) = table.get((entity.ordinal, key))? else { return Ok(None) };
                     let sealed_key = tables::caller_key(entity.ordinal, key);
                     let row = unseal(Kind::CallerReply, &sealed_key, row.value()).map_err(error)?;
-                    let rejection = match request.is_from_caller() {
-                        true => replies::rejection(entity, &row).map_err(error)?,
-                        false => None,
-                    };
-                    Ok(Some(match rejection {
-                        Some(_) => {
-                            RecordedReply { reply: Vec::new(), rejection, ..recorded_reply(row) }
-                        }
-                        None => recorded_reply(row),
-                    }))
+                    answer(entity, row).map(Some).map_err(error)
                 };
             let (id, entity) = match (request, entity_row(read, address)?) {
                 // A late copy must not be handled, even if the receiver doesn't exist yet.
@@ -292,7 +283,7 @@ impl StoreReader {
                     let sealed_key = tables::generated_key(id, ordinal);
                     let row =
                         unseal(Kind::GeneratedReply, &sealed_key, row.value()).map_err(error)?;
-                    Some(recorded_reply(row))
+                    Some(answer(&entity, row).map_err(error)?)
                 }
                 None => None,
             };
@@ -563,6 +554,14 @@ fn unused_reply() -> RecordedReply {
         sequence: SequenceNumber(0),
         expires: TimestampMs(0),
     }
+}
+
+/// What a caller's retry gets.
+fn answer(entity: &EntityRow, row: ReplyRow<'_>) -> Result<RecordedReply, DecodeError> {
+    Ok(match replies::rejection(entity, &row)? {
+        None => recorded_reply(row),
+        rejection => RecordedReply { reply: Vec::new(), rejection, ..recorded_reply(row) },
+    })
 }
 
 fn recorded_reply(row: ReplyRow<'_>) -> RecordedReply {

@@ -45,13 +45,10 @@ impl ApplyTransaction<'_> {
             sequence: entity.last,
             expires: outcome.reply_expires_at.get(),
             reply: Bytes(&outcome.reply),
-            details: Extension::default(),
+            details: Extension(ReplyDetails { is_rejection: false, purges }),
         };
         match &outcome.request_id {
-            RequestId::Caller(key) => {
-                let details = Extension(ReplyDetails { is_rejection: false, purges });
-                self.record_caller_reply(ordinal, key, &ReplyRow { details, ..row }, row.expires)?;
-            }
+            RequestId::Caller(key) => self.record_caller_reply(ordinal, key, &row, row.expires)?,
             RequestId::Generated(id)
                 if generated_at(*id).abs_diff(at.get()) > GENERATED_ID_SKEW_MS =>
             {
@@ -203,7 +200,7 @@ impl ApplyTransaction<'_> {
     }
 }
 
-/// The rejection that a retry under a caller's key gets, if it doesn't get the reply.
+/// The rejection that a caller's retry gets, if it doesn't get the reply.
 ///
 /// A purge forgets what earlier answers said, but not that their commands were handled: a retry must not revive the entity.
 pub(super) fn rejection(

@@ -34,9 +34,7 @@ impl<G: Guests, C> Engine<G, C> {
                 if !self.batches.is_applied(entity.last_batch)
                     && !self.config.has_bug(PlantedBug::StoreReadBeforeApply) =>
             {
-                self.set_activation(key, Activation::Queued);
-                self.awaiting_store.push_back(key);
-                cx.apply_soon();
+                self.await_store(key, cx);
             }
             Activation::Inactive if self.replaying.len() >= self.config.replays_max => {
                 self.set_activation(key, Activation::Queued);
@@ -44,6 +42,13 @@ impl<G: Guests, C> Engine<G, C> {
             }
             Activation::Inactive => self.load(key, Precautions::default(), cx),
         }
+    }
+
+    /// Queues the activation of an inactive entity until the store shows all its batches.
+    pub(super) fn await_store<S>(&mut self, key: EntityKey, cx: &mut EngineContext<'_, G, S, C>) {
+        self.set_activation(key, Activation::Queued);
+        self.awaiting_store.push_back(key);
+        cx.apply_soon();
     }
 
     /// Advances each replay, and starts queued replays in place of

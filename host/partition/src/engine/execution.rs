@@ -56,6 +56,11 @@ impl<G: Guests, C> Engine<G, C> {
             self.discard_snapshot(key, envelope.caller, cx);
             return None;
         }
+        if self.awaits_deletion(&envelope.request, cx) {
+            self.passivate(key, cx);
+            self.await_store(key, cx);
+            return Some(envelope);
+        }
         let envelope = self.respond_from_record(envelope, cx)?;
         if self.would_overtake(&envelope.request, cx) {
             let reason = "the entity has not accepted the previous message".into();

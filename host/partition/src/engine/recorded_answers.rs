@@ -34,24 +34,33 @@ impl<G: Guests, C> Engine<G, C> {
         None
     }
 
+    /// Whether a request must wait until the store shows a deletion. Only the store knows which answers a purge
+    /// forgets, and which requests precede a deletion.
+    pub(super) fn awaits_deletion<S: StoreReader>(
+        &self,
+        request: &EntityRequest,
+        cx: &EngineContext<'_, G, S, C>,
+    ) -> bool {
+        let EntityRequest::Command(command) = request else { return false };
+        let is_retry = || {
+            !command.request_id.is_for_effect()
+                && matches!(self.recorded_answer(command, cx), Ok(Some(_)))
+        };
+        !command.is_first_attempt
+            && self.level >= FormatLevel::DELETIONS
+            && self.batches.has_unapplied_deletion(&command.address)
+            && (command.sender == Sender::Response || is_retry())
+    }
+
     fn find_answer<S: StoreReader>(
         &mut self,
         command: &Command,
-        cx: &mut EngineContext<'_, G, S, C>,
+        cx: &EngineContext<'_, G, S, C>,
     ) -> Result<Option<Answer>, StoreFault> {
         let recorded = self.recorded_answer(command, cx)?;
         self.counters.duplicate_requests += u64::from(recorded.is_some());
-        let is_retry = recorded.is_some() && command.request_id.is_from_caller();
-        let is_response = recorded.is_none() && command.sender == Sender::Response;
-        // Only the store knows which answers a purge forgets, and which requests precede a deletion.
-        if (is_retry || is_response)
-            && self.level >= FormatLevel::DELETIONS
-            && self.batches.has_unapplied_deletion(&command.address)
-        {
-            cx.apply_soon();
-            return Ok(Some(at_once(Response::Unavailable("the entity is being deleted".into()))));
-        }
-        if is_response
+        if recorded.is_none()
+            && command.sender == Sender::Response
             && let RequestId::Message(id) = &command.request_id
             && !self.config.has_bug(PlantedBug::LateResponsesHandled)
             && cx.store.is_deleted_after(&command.address, id.effect)?

@@ -79,6 +79,7 @@ impl<G: Guests, C> Engine<G, C> {
             needs_batch: entity.last_batch,
             caller,
             scratch: None,
+            precautions: Default::default(),
         };
         // Only a replay check may be in progress.
         self.abort_snapshot_check("another snapshot was requested", cx);

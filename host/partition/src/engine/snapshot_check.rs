@@ -14,7 +14,7 @@ use stead_model::{Address, EntityType, Rejection, SequenceNumber, TypeVersion};
 use super::{
     Engine, EngineContext,
     entities::Basis,
-    replay::{self, ApplyCause, Replay, ReplayError, ReplayTarget},
+    replay::{self, ApplyCause, Precautions, Replay, ReplayError, ReplayTarget},
 };
 use crate::{BatchNumber, EntityRecord, GuestFault, Guests, PlantedBug, Response, StoreReader};
 
@@ -54,6 +54,8 @@ pub struct SnapshotCheck<E, C> {
     pub caller: Option<C>,
     /// The second replay, once it has started.
     pub scratch: Option<Replay<E>>,
+    /// What a failed attempt of the second replay has shown.
+    pub precautions: Precautions,
 }
 
 /// What the author of the code should do after a mismatch.
@@ -182,7 +184,18 @@ impl<G: Guests, C> Engine<G, C> {
         };
         let scratch = check.scratch.insert(scratch);
         let limits = self.replay_limits();
-        scratch.advance(&mut self.instances, &check.address, limits, cx)?;
+        match scratch.advance(&mut self.instances, &check.address, limits, cx) {
+            // Single events may be within the limits. If not, that attempt finds the event to blame.
+            Err(ReplayError::Apply(failure))
+                if failure.count > 1 && check.precautions.singly_from.is_none() =>
+            {
+                check.precautions.singly_from = Some(failure.first);
+                self.instances.discard(scratch.instance);
+                check.scratch = None;
+                return Ok(false);
+            }
+            result => result?,
+        }
         if !scratch.is_done() {
             return Ok(false);
         }
@@ -246,7 +259,8 @@ impl<G: Guests, C> Engine<G, C> {
         // If an older snapshot can't be restored, that says nothing about this one.
         let ignored_faults = &mut Vec::new();
         let instances = &mut self.instances;
-        Ok(replay::start(instances, component, instance, &target, ignored_faults, cx)?)
+        let replay = replay::start(instances, component, instance, &target, ignored_faults, cx)?;
+        Ok(replay.with_precautions(check.precautions))
     }
 
     pub(super) fn discard_scratch(&mut self, check: &SnapshotCheck<G::Entity, C>) {

@@ -19,7 +19,7 @@ use crate::{BatchNumber, Guests, StoreReader};
 /// The rebuilds of a partition. One runs at a time.
 pub struct Rebuilds<E, C> {
     waiting: BTreeSet<Address>,
-    running: Option<SnapshotCheck<E, C>>,
+    pub(super) running: Option<SnapshotCheck<E, C>>,
     last_step: TimestampMs,
 }
 
@@ -206,6 +206,7 @@ impl<E, C> SnapshotCheck<E, C> {
             needs_batch: BatchNumber::default(),
             caller: None,
             scratch: None,
+            precautions: Default::default(),
         }
     }
 }

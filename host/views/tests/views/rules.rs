@@ -100,6 +100,22 @@ async fn foreign_key_has_its_action_and_no_check() {
     assert_eq!(apply(ViewRules::Second, CASCADE, &FAMILY).await, ("[2]".into(), String::new()));
 }
 
+#[tokio::test]
+async fn replaced_parent_keeps_its_children() {
+    let sql = CASCADE.replace("insert into parents", "insert or replace into parents");
+    let events = ["parent", "child", "parent"].map(|name| (name, r#"{"n": 1}"#));
+    assert_eq!(apply(ViewRules::Second, &sql, &events).await.0, "[1]");
+}
+
+#[tokio::test]
+async fn deletion_that_rolls_the_transaction_back_stops_no_view() {
+    let sql = "create table t (n not null);\n-- on: a/b\ninsert into t values (:n);\n\
+        -- on: a/@deleted\ninsert or rollback into t values (null);";
+    let (rows, problem) =
+        apply(ViewRules::Second, sql, &[("b", r#"{"n": 1}"#), ("@deleted", "{}")]).await;
+    assert!(rows == "[1]" && problem.contains("NOT NULL"), "{rows} {problem}");
+}
+
 /// Nodes that have only the first rules build their copies from the same definition.
 #[tokio::test]
 async fn first_rules_keep_their_results() {

@@ -22,7 +22,7 @@ impl Workflow for Order {
             .time_limit_ms(2_000)
             .step("pause", |_| Action::Wait(1_000))
             .step("charge", |order| HttpRequest::put(URL).body(order.result("reserve")))
-            .undo(|_| HttpRequest::delete(URL))
+            .undo(|order| HttpRequest::delete(URL).body(order.result("reserve")))
             .time_limit_ms(5_000)
             .removed("approve")
     }

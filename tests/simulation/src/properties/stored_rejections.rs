@@ -10,7 +10,7 @@ use crate::clients::PURGED;
 
 #[derive(Default)]
 pub(super) struct StoredRejections {
-    /// The committed answers under callers' keys: a rejection, or `None` for an outcome.
+    /// The committed answers to callers: a rejection, or `None` for an outcome.
     answers: BTreeMap<(Address, RequestId), Option<Rejection>>,
     /// The keys whose answers precede a purge.
     forgotten: BTreeSet<(Address, RequestId)>,
@@ -35,7 +35,7 @@ impl StoredRejections {
                 }
                 _ => continue,
             };
-            if key.1.is_from_caller() && self.answers.insert(key.clone(), answer).is_some() {
+            if !key.1.is_for_effect() && self.answers.insert(key.clone(), answer).is_some() {
                 return Err(format!("{key:?} has two committed answers"));
             }
         }

@@ -159,6 +159,7 @@ fn slow_events_are_replayed_in_small_pieces() {
         let long = harness.query("a");
         let short = harness.query("b");
         harness.turn();
+        harness.turn();
         assert_eq!((harness.reply(short), harness.response(long)), ("0 ".into(), None));
         harness.settle();
         assert_eq!(harness.reply(long), "600 ");

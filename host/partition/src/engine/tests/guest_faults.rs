@@ -60,7 +60,9 @@ fn entity_with_a_trapping_restore_is_quarantined() {
     for _ in 0..15 {
         harness.execute_command("a", "add", "1");
     }
-    harness.deploy(deployment(2, Code { restore_traps: true, ..Code::sound() }, NEVER));
+    harness.deploy(deployment(1, Code { restore_traps: true, ..Code::sound() }, NEVER));
+    // Another version would replay such a short history without the snapshot.
+    harness.restart();
     assert_eq!(harness.state("a"), "15 ");
     assert_eq!(harness.engine.counters(&harness.guests).faults, 1);
     harness.execute_command("b", "add", "1");

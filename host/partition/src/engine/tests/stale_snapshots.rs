@@ -118,3 +118,17 @@ fn operator_discards_a_snapshot_of_the_deployed_version() {
     let stored = Response::SnapshotStored(SequenceNumber(21));
     assert_eq!(discard(Code::sound()), (Some(stored), "20 old".into()));
 }
+
+#[test]
+fn rebuild_that_reaches_the_time_limit_continues_in_smaller_pieces() {
+    let mut harness =
+        Harness::new(EngineConfig { short_history_events_max: SHORT, ..EngineConfig::default() });
+    harness.deploy(deployment(2, Code { adds_twice: true, ..Code::sound() }, EVERY_10));
+    harness.execute_command("a", "many", "600");
+    harness.deploy(deployment(3, Code { replay_event_ms: (10, 400), ..Code::sound() }, EVERY_10));
+    assert_eq!(harness.state("a"), "1200 ");
+    let requested = harness.request(EntityRequest::TakeSnapshot(address("a")));
+    harness.settle();
+    assert_eq!(harness.response(requested), Some(&Response::SnapshotStored(SequenceNumber(600))));
+    assert_eq!(harness.state("a"), "600 ");
+}

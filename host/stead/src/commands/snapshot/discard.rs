@@ -1,6 +1,5 @@
 //! `stead snapshot --discard`: replaces the snapshots of an entity or a type.
 
-use futures::{StreamExt, stream};
 use http::Method;
 use serde_json::json;
 use stead_model::{Address, EntityId, EntityType};
@@ -13,8 +12,6 @@ use crate::{
     output::{escape_controls, format_count, spinner},
 };
 
-/// The most requests in progress. A partition replays one entity at a time.
-const CONCURRENCY: usize = 4;
 /// The most entities that the result names. It counts all.
 const LISTED_MAX: usize = 100;
 
@@ -74,12 +71,10 @@ async fn discard_all(
     let mut next = Some(first.clone());
     while let Some(path) = next {
         let page: Page = session.admin.send(&action, Request::get(path)).await?.json(&action)?;
-        let addresses =
-            page.entities.into_iter().map(|id| Address { entity_type: entity_type.clone(), id });
-        let mut results =
-            stream::iter(addresses).map(|address| discard(session, address)).buffered(CONCURRENCY);
-        while let Some(result) = results.next().await {
-            totals.add(result)?;
+        // One at a time, because a partition refuses a second replay.
+        for id in page.entities {
+            let address = Address { entity_type: entity_type.clone(), id };
+            totals.add(discard(session, address).await)?;
             done += 1;
             progress.set_message(format!("discarding snapshots: {} entities", format_count(done)));
         }
@@ -100,7 +95,9 @@ impl Totals {
         match result {
             Ok(()) => self.discarded += 1,
             Err(error) if error.problem_code() == Some("no-snapshot") => self.without_snapshot += 1,
-            Err(error) if error.problem_code() == Some("snapshot-needed") => {
+            Err(error)
+                if matches!(error.problem_code(), Some("snapshot-needed" | "deadline-passed")) =>
+            {
                 self.kept += 1;
                 self.reasons.extend((self.reasons.len() < LISTED_MAX).then_some(error.message));
             }

@@ -58,11 +58,12 @@ impl Simulation {
                 | Activation::Failed(_) => {}
             }
         }
-        let scratch = engine.snapshot_check.as_ref().and_then(|check| check.scratch.as_ref());
-        let scratch = scratch.map(|scratch| scratch.instance);
+        let checks = engine.snapshot_check.iter().chain(&engine.rebuilds.running);
+        let scratch: Vec<_> =
+            checks.filter_map(|check| Some(check.scratch.as_ref()?.instance)).collect();
         for (id, instance, is_owned) in engine.instances.all() {
             let expected = handles.get(&id).copied().unwrap_or_default();
-            if scratch != Some(id) {
+            if !scratch.contains(&id) {
                 assert_eq!(instance.entity_count(), expected, "handles in {id:?}");
                 assert!(!is_owned || expected == 1, "{id:?} has no owner any more");
             }
