@@ -384,7 +384,8 @@ fn store_rows_match_golden_files() {
         deletions: Extension::default(),
     };
     check_row("row-entity", Kind::Entity, b"cart\x0042", &entity);
-    let deletions = Extension(Deletions { index: 1 << 40, effects: 300, purges: 2 });
+    let deletions =
+        Extension(Deletions { index: 1 << 40, effects: 300, purges: 2, is_absent: true });
     check_row(
         "row-entity-deleted",
         Kind::Entity,

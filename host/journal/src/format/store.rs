@@ -56,6 +56,8 @@ pub(crate) struct Deletions {
     pub(crate) effects: u32,
     /// How many of the deletions were purges.
     pub(crate) purges: u64,
+    /// Listings omit the entity: it has had no event or effect since its deletion, or since a rejection created its row.
+    pub(crate) is_absent: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -222,7 +222,7 @@ impl<'t> ApplyTransaction<'t> {
         Ok(Some(entity))
     }
 
-    /// Loads an entity, and creates its row if it has none.
+    /// Loads an entity, or creates a row that listings omit.
     pub(super) fn load_or_add_entity(
         &mut self,
         address: &Address,
@@ -230,7 +230,8 @@ impl<'t> ApplyTransaction<'t> {
         if let Some(entity) = self.load_entity(address)? {
             return Ok(entity);
         }
-        let entity = self.new_entity();
+        let mut entity = self.new_entity();
+        entity.row.deletions.0.is_absent = true;
         self.put_entity(address, entity)?;
         Ok(entity)
     }
@@ -297,7 +298,9 @@ impl<'t> ApplyTransaction<'t> {
         if outcome.lifecycle.is_deleted() {
             self.end_incarnation(&mut entity, outcome.lifecycle)?;
         }
-        if known.is_none() || outcome.lifecycle.is_deleted() {
+        let has_acted = !outcome.events.is_empty() || !outcome.effects.is_empty();
+        let appears = has_acted && std::mem::take(&mut entity.row.deletions.0.is_absent);
+        if known.is_none() || appears || outcome.lifecycle.is_deleted() {
             self.put_entity(address, entity)?;
         } else {
             self.cached_entities.insert(address.clone(), entity);

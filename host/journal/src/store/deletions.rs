@@ -19,6 +19,7 @@ impl ApplyTransaction<'_> {
     ) -> Result<(), StoreError> {
         let deletions = &mut entity.row.deletions.0;
         (deletions.index, deletions.effects) = (index.get(), effects);
+        deletions.is_absent = true;
         deletions.purges += u64::from(outcome.lifecycle == Lifecycle::DeletedPurgingEvents);
         self.put_entity(&outcome.address, *entity)
     }

@@ -293,8 +293,7 @@ impl StoreReader {
         })
     }
 
-    /// The ids of a type's entities after an id, in order. An entity counts if it has a timer, or events since its
-    /// last deletion.
+    /// The ids of a type's entities after an id, in order. Entities with a marked deletion are omitted.
     ///
     /// # Errors
     /// As [`Self::entity`].
@@ -318,17 +317,13 @@ impl StoreReader {
         }
         self.read(|read| {
             let table = read.open_table(tables::ENTITIES)?;
-            let events = read.open_table(tables::EVENTS)?;
             let mut ids = Vec::new();
             for row in table.range(from.as_slice()..end.as_slice())? {
                 if ids.len() >= count_max {
                     break;
                 }
                 let (key, sealed) = row?;
-                let row = decode_entity(key.value(), sealed.value())?;
-                let has_events = row.last_sequence > row.deleted_through
-                    || last_sequence(&events, &row)? > row.deleted_through;
-                if !has_events && timers::of_entity(read, row.ordinal, 1)?.is_empty() {
+                if decode_entity(key.value(), sealed.value())?.deletions.0.is_absent {
                     continue;
                 }
                 let id = key.value().get(prefix..).and_then(|id| std::str::from_utf8(id).ok());

@@ -255,11 +255,7 @@ fn check(journal: &AutoCommitJournal, cart_42: u64) {
     let of_type = "cart".parse().expect("a type");
     let ids = here.entities(&of_type, None, 99).expect("the store can be read");
     let ids: Vec<&str> = ids.iter().map(|id| id.as_str()).collect();
-    assert_eq!(
-        ids,
-        ["42", "long", "purged", "é/🛒"],
-        "only `purged` has events after its deletion"
-    );
+    assert_eq!(ids, ["42", "kept", "long", "purged", "é/🛒"]);
     let there = journal.reader(OTHER_PARTITION);
     assert_eq!(entity_numbers(&there, "cart/42"), (1, 0, 1));
     check_reply(&there, "cart/42", &generated(7), 0, 1);

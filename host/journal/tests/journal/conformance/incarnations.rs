@@ -139,12 +139,10 @@ cases! {
         });
     }
 
-    fn deleted_entity_is_listed_only_with_new_events(subject) {
+    fn deletion_without_a_mark_is_still_listed(subject) {
         let one = address("thing/1");
         record(subject, &one, 1);
         handle(subject, Command::new(&one, 0).lifecycle(DeletedPurgingEvents));
-        always(subject, |subject| assert_eq!(ids(subject, "thing", None, 9), [""; 0]));
-        record(subject, &one, 1);
         always(subject, |subject| assert_eq!(ids(subject, "thing", None, 9), ["1"]));
     }
 }

@@ -321,8 +321,7 @@ impl Subject for Model {
         count_max: usize,
     ) -> Vec<EntityId> {
         let Some(found) = self.partition(partition) else { return Vec::new() };
-        let living = found.entities.iter().filter(|(_, one)| one.last > one.deleted_through);
-        let ids = living.map(|(address, _)| address).filter(|address| {
+        let ids = found.entities.keys().filter(|address| {
             let alike = if self.has(Defect::TypesByPrefix) {
                 address.entity_type.as_str().starts_with(entity_type.as_str())
             } else {

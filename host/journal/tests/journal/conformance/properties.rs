@@ -304,9 +304,11 @@ impl Comparison<'_> {
         for name in ENTITIES {
             self.compare_entity(partition, &address(name))?;
         }
+        let mut entities = 0;
         for name in ["a", "a-b", "b", "c"] {
             let of_type = entity_type(name);
             let all = self.model.entities(partition, &of_type, None, usize::MAX);
+            entities += all.len() as u64;
             let afters = [None].into_iter().chain(all.iter().map(Some));
             for (after, count_max) in afters.flat_map(|after| [(after, usize::MAX), (after, 1)]) {
                 check_equal(
@@ -318,8 +320,8 @@ impl Comparison<'_> {
         }
         // Dropped events are deleted gradually, and may still be stored.
         let (known, stored) = subject.counts(partition);
-        let (entities, visible) = self.model.counts(partition);
         check_equal(|| at("entities"), known, entities)?;
+        let visible = self.model.counts(partition).1;
         check_equal(
             || at(&format!("{stored} events are stored, {visible} are visible")),
             stored < visible,
