@@ -102,7 +102,7 @@ impl Cluster {
     ///
     /// Without options for a cluster, the node is ready when this returns. Otherwise it joins or
     /// creates a cluster afterwards; [`Service::node_status`](stead_api::Service::node_status)
-    /// reports when it is ready.
+    /// reports when it is ready. The node supports no format level above `level_max`.
     ///
     /// # Errors
     /// If the node or its sockets can't be opened.
@@ -111,6 +111,7 @@ impl Cluster {
         egress: EgressOptions,
         views: ViewOptions,
         cluster: Option<ClusterOptions>,
+        level_max: FormatLevel,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
         let file = ClusterFile::load(&options.directory)
@@ -122,9 +123,9 @@ impl Cluster {
                 options.directory.display(),
                 file.cluster
             ))),
-            (None, None) => Self::open_single(options, egress, views, runtime),
+            (None, None) => Self::open_single(options, egress, views, level_max, runtime),
             (Some(cluster), file) => {
-                Self::open_member(options, egress, views, cluster, file, runtime)
+                Self::open_member(options, egress, views, cluster, file, level_max, runtime)
             }
         }
     }
@@ -133,6 +134,7 @@ impl Cluster {
         options: NodeOptions,
         egress: EgressOptions,
         views: ViewOptions,
+        level_max: FormatLevel,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
         let directory = options.directory.clone();
@@ -156,7 +158,7 @@ impl Cluster {
                 liveness,
                 placement: Settings::default(),
                 details: OwnDetails::new(None, HandoverOptions::default()),
-                level_max: FormatLevel::LATEST,
+                level_max,
                 egress,
                 problems: Arc::new(move || problems.problems()),
             },
@@ -181,6 +183,7 @@ impl Cluster {
         views: ViewOptions,
         cluster: ClusterOptions,
         file: Option<ClusterFile>,
+        level_max: FormatLevel,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
         let system = |action| move |source| OpenError::System { action, source };
@@ -212,7 +215,7 @@ impl Cluster {
                 liveness: liveness.clone(),
                 placement: cluster.placement.clone(),
                 details: OwnDetails::new(cluster.machine.clone(), cluster.handover),
-                level_max: cluster.level_max,
+                level_max,
                 egress,
                 problems: Arc::new(move || {
                     problems.problems().into_iter().chain(membership.problems()).collect()

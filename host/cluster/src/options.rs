@@ -8,7 +8,6 @@ use std::{
 use stead_auth::Secret;
 use stead_bootstrap::Seed;
 use stead_consensus::SnapshotTransferLimits;
-use stead_model::FormatLevel;
 use stead_placement::Settings;
 
 use crate::handover::options::HandoverOptions;
@@ -43,8 +42,6 @@ pub struct ClusterOptions {
     pub has_fault_injection: bool,
     /// The limits on copying replicas to other nodes.
     pub snapshot_transfers: SnapshotTransferLimits,
-    /// The highest format level that this node supports.
-    pub level_max: FormatLevel,
 }
 
 /// The addresses at which others reach a node.

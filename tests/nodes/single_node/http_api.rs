@@ -191,13 +191,13 @@ async fn retry_with_the_same_key_gets_the_first_reply() {
     ok_json(&send("k1", "b", json!({"serial": "z"})).await);
     assert_eq!(node.events("recorder/a").await.len(), 2);
 
-    // A rejection records nothing, so its key can be used again.
+    // A rejection is the first answer, too.
     let headers = [JSON, ("idempotency-key", "k3")];
     let rejected = node.request(Method::POST, path, &headers, "{\"serial\":\"y\"}").await;
     problem(&rejected, 409, "repeated");
     ok_json(&send("k4", "a", json!({"serial": "w"})).await);
     let again = node.request(Method::POST, path, &headers, "{\"serial\":\"y\"}").await;
-    assert_eq!(ok_json(&again)["count"], 4);
+    problem(&again, 409, "repeated");
 
     let too_long = "k".repeat(10_000);
     for key in ["", too_long.as_str()] {

@@ -67,8 +67,15 @@ fn open(
         workers: 2,
     };
     let views = ViewOptions::new(Arc::new(|| unreachable!("the test has no views")));
-    let (node, threads) = Cluster::open(options, EgressOptions::default(), views, None, runtime)
-        .expect("the node opens after a power loss");
+    let (node, threads) = Cluster::open(
+        options,
+        EgressOptions::default(),
+        views,
+        None,
+        stead_model::FormatLevel::LATEST,
+        runtime,
+    )
+    .expect("the node opens after a power loss");
     (Arc::new(node), threads)
 }
 

@@ -23,6 +23,9 @@ use crate::{
 
 /// How long a majority may take to store a component.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often a node is asked to store a component, and the pause in between.
+const COPY_ATTEMPTS_MAX: u32 = 6;
+const COPY_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How long other nodes may take to apply a change before it is reported as done.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -77,26 +80,49 @@ impl TypeChanges {
         let mut copies: FuturesUnordered<_> = voters
             .iter()
             .filter(|voter| **voter != own_id)
-            .map(|voter| {
-                let request = Request::StoreComponent(component);
-                self.rpc.call(*voter, request, deadline, expect_response!(ComponentStored))
-            })
+            .map(|voter| self.copy_component(component, *voter, deadline))
             .collect();
         let mut stored = usize::from(voters.contains(&own_id));
+        let mut last_error = String::new();
         while stored * 2 <= voters.len() {
             match copies.next().await {
-                Some(Ok(Ok(()))) => stored += 1,
-                Some(Ok(Err(_)) | Err(_)) => {}
+                Some(Ok(())) => stored += 1,
+                Some(Err(error)) => last_error = error,
                 None => {
                     return Err(DeployError::Storage(format!(
                         "the component could be copied to {stored} of {} nodes only, and a \
-                         majority must have it; nothing was deployed",
+                         majority must have it; nothing was deployed. {last_error}",
                         voters.len()
                     )));
                 }
             }
         }
         Ok(())
+    }
+
+    /// Has a node store a component. A busy node may have lost its connection for a moment.
+    async fn copy_component(
+        &self,
+        component: ComponentHash,
+        to: NodeId,
+        deadline: Instant,
+    ) -> Result<(), String> {
+        let mut attempts = 1;
+        loop {
+            let request = Request::StoreComponent(component);
+            let error =
+                match self.rpc.call(to, request, deadline, expect_response!(ComponentStored)).await
+                {
+                    Ok(Ok(())) => return Ok(()),
+                    Ok(Err(error)) => error.to_string(),
+                    Err(error) => error.to_string(),
+                };
+            if attempts == COPY_ATTEMPTS_MAX || Instant::now() + COPY_RETRY_DELAY >= deadline {
+                return Err(format!("Node {}: {error}", to.short()));
+            }
+            attempts += 1;
+            tokio::time::sleep(COPY_RETRY_DELAY).await;
+        }
     }
 
     async fn append(

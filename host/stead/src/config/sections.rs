@@ -145,8 +145,8 @@ section! {
         bootstrap_grace: Duration = "5m", Duration::ZERO => DAY;
         /// The number of replicas of each partition: 1, 3 or 5.
         replicas: u8 = "3", 1 => 5;
-        /// Keeps the cluster's format level from rising above this, so that an upgrade can be rolled back. 0
-        /// means the highest level that the program supports.
+        /// Keeps the cluster's format level from rising above this, so that an upgrade can be rolled back. It
+        /// applies to a single node, too. 0 means the highest level that the program supports.
         format_level_max: u16 = "0";
         /// The failure zone of this node. Replicas are spread over zones.
         zone: String = "";

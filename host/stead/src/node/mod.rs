@@ -141,7 +141,9 @@ pub async fn run_until(
     }));
     let runtime = tokio::runtime::Handle::current();
     let views = options::views(&memory);
-    let open = move || Cluster::open(node_options, egress, views, cluster_options, &runtime);
+    let level_max = options::level_max(&config);
+    let open =
+        move || Cluster::open(node_options, egress, views, cluster_options, level_max, &runtime);
     let (cluster, threads) = tokio::task::spawn_blocking(open)
         .await
         .map_err(|error| CliError::failed(format!("could not open the node: {error}")))?

@@ -177,12 +177,16 @@ pub fn cluster(
             bytes_per_second: section.transfer_rate.0,
             concurrent_max: count(section.transfers_max),
         },
-        level_max: match section.format_level_max {
-            0 => FormatLevel::LATEST,
-            max => FormatLevel(max).min(FormatLevel::LATEST),
-        },
         has_fault_injection: config.chaos.enabled,
     }))
+}
+
+/// The highest format level that the program and the settings allow.
+pub fn level_max(config: &Config) -> FormatLevel {
+    match config.cluster.format_level_max {
+        0 => FormatLevel::LATEST,
+        max => FormatLevel(max).min(FormatLevel::LATEST),
+    }
 }
 
 /// Checks `cluster.machine`. Its limit is that of host names.

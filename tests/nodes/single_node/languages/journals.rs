@@ -112,8 +112,18 @@ async fn check(scenario: Scenario) -> String {
 /// Without `--force`: the schemas of all languages must be compatible. Only the probes describe responses differently.
 async fn deploy(node: &Node, name: &str, language: &str) {
     let path = component(name, language).display().to_string();
-    let arguments =
-        ["deploy", &path, "--type", name, if name == "probe" { "--force" } else { "--json" }];
+    // With its events, an entity would not need the snapshot of another version.
+    let manifest = tempfile::NamedTempFile::new().expect("a file");
+    let text = format!("type = \"{name}\"\n[retention]\nevents-behind-snapshot = 0");
+    std::fs::write(&manifest, text).expect("the manifest is written");
+    let manifest = manifest.path().to_str().expect("a text");
+    let arguments = [
+        "deploy",
+        &path,
+        "--manifest",
+        manifest,
+        if name == "probe" { "--force" } else { "--json" },
+    ];
     let output = cli::stead(node, &arguments).await;
     assert_eq!(output.exit, 0, "{language}: {output:?}");
 }
