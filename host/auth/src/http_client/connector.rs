@@ -1,7 +1,6 @@
 //! Connects to a host, directly or through a proxy.
 
 use std::{
-    net::SocketAddr,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},

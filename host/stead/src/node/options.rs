@@ -182,7 +182,7 @@ pub fn cluster(
 }
 
 /// The highest format level that the program and the settings allow.
-pub fn level_max(config: &Config) -> FormatLevel {
+pub fn level_max(config: &NodeConfig) -> FormatLevel {
     match config.cluster.format_level_max {
         0 => FormatLevel::LATEST,
         max => FormatLevel(max).min(FormatLevel::LATEST),
