@@ -829,7 +829,7 @@ mod tests {
     fn misplaced_header_works_or_gets_a_warning() {
         const IGNORED: &str = "line 4: this comment looks like a header";
         for (rest, first, second) in [
-            ("/* on: a/c */\ndelete from t;", (2, IGNORED), (1, "")),
+            ("/* on: a/c */\ndelete from t;", (2, IGNORED), (1, "is read as the header")),
             (
                 "delete from t; -- on: a/c\ndelete from t;",
                 (3, IGNORED),

@@ -204,7 +204,7 @@ async fn retry_with_the_same_key_gets_the_first_reply() {
         let response = send(key, "a", json!({"serial": "v"})).await;
         assert!([400, 431].contains(&response.status.as_u16()), "{}", response.text());
     }
-    assert_eq!(node.events("recorder/a").await.len(), 4);
+    assert_eq!(node.events("recorder/a").await.len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -256,14 +256,13 @@ impl<G: Guests, C> Engine<G, C> {
         cx: &EngineContext<'_, G, S, C>,
     ) {
         let Replay { instance, handle, started_after, events, bytes, started_us, .. } = replay;
-        let has_skipped_version = replay.has_skipped_version;
         let took_us = cx.guests.clock_us().saturating_sub(started_us);
         self.activated(key, Activation::Active { instance, handle }, started_after);
         if let Some(entity) = self.entities.get_mut(key) {
             entity.bytes_since_snapshot = u32::try_from(bytes).unwrap_or(u32::MAX);
             entity.replayed_events = u32::try_from(events).unwrap_or(u32::MAX);
             entity.replayed_us = u32::try_from(took_us).unwrap_or(u32::MAX);
-            if has_skipped_version || entity.basis == Basis::StaleSnapshot {
+            if entity.basis == Basis::StaleSnapshot {
                 self.request_rebuild(key);
             }
         }

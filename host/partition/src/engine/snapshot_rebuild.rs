@@ -1,9 +1,9 @@
 //! Rebuilds of snapshots that another version of the code has taken.
 //!
 //! A snapshot is a cache of the events. If a new version fixes a bug in `apply`, the snapshots of earlier
-//! versions still have the bug's result. A short history is replayed when the entity is activated. An entity
-//! with a long history starts from its stale snapshot. In both cases, a scratch instance replays all events in the
-//! background, and its snapshot is stored. An entity with a stale snapshot then restarts from the new one.
+//! versions still have the bug's result. A short history is replayed when the entity is activated, until its next
+//! snapshot is due. An entity with a long history starts from its stale snapshot. A scratch instance replays all events
+//! in the background, and its snapshot is stored. The entity then restarts from that.
 
 use std::collections::BTreeSet;
 

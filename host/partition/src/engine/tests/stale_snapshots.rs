@@ -46,10 +46,9 @@ fn short_history_follows_the_new_code_at_once() {
     let mut harness = with_wrong_snapshot(20, EVERY_10);
     harness.deploy(deployment(3, Code::sound(), EVERY_10));
     assert_eq!(harness.state("a"), "20 old");
-    finish_rebuilds(&mut harness);
-    assert_eq!(newest_snapshot(&harness), (21, TypeVersion(3)), "the next activation is quick");
+    assert_eq!(finish_rebuilds(&mut harness), 0, "a query stores nothing");
     assert_eq!(harness.execute_command("a", "many", "10"), "30 old");
-    assert_eq!((newest_snapshot(&harness).0, mismatches(&harness)), (31, 0));
+    assert_eq!((newest_snapshot(&harness), mismatches(&harness)), ((31, TypeVersion(3)), 0));
 }
 
 #[test]
