@@ -69,6 +69,8 @@ pub struct Nemesis {
     /// The kinds of this run. Runs with few kinds of faults find more bugs than runs with all of
     /// them, because faults hide each other ("swarm testing", Groce et al. 2012).
     kinds: Vec<Fault>,
+    /// The first fault that impairs a node is the last, and isn't repaired.
+    has_lasting_fault: bool,
 }
 
 impl Nemesis {
@@ -81,11 +83,15 @@ impl Nemesis {
             Some(kinds) => kinds.to_vec(),
             None => KINDS.into_iter().filter(|_| random.one_in(3)).collect(),
         };
-        Self { next_at, random, pause_ms_max, repairs: Vec::new(), kinds }
+        let has_lasting_fault = planted_bug.is_some_and(PlantedBug::needs_lasting_fault);
+        Self { next_at, random, pause_ms_max, repairs: Vec::new(), kinds, has_lasting_fault }
     }
 
     /// Runs the repairs that are due, and injects the next fault when it is due.
     pub fn tick(&mut self, world: &mut World) {
+        if self.has_lasting_fault && (0..world.machines.len()).any(|at| world.is_impaired(at)) {
+            return;
+        }
         let now = world.now;
         let (due, later): (Vec<_>, Vec<_>) = self.repairs.drain(..).partition(|(at, _)| *at <= now);
         self.repairs = later;

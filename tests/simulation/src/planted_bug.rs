@@ -83,6 +83,12 @@ impl PlantedBug {
         })
     }
 
+    /// Whether the bug shows only if one node stays impaired, and all others are sound.
+    pub(crate) fn needs_lasting_fault(self) -> bool {
+        use ConsensusBug::{FailedReplicaKeepsRunning, UnservableLeadershipKept};
+        matches!(self, Self::Consensus(FailedReplicaKeepsRunning | UnservableLeadershipKept))
+    }
+
     pub(crate) fn of_consensus(self) -> Option<ConsensusBug> {
         if let Self::Consensus(bug) = self { Some(bug) } else { None }
     }

@@ -2,7 +2,7 @@
 //! millisecond, on one thread.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -11,7 +11,7 @@ use std::{
 
 use stead_cluster::HandoverOptions;
 use stead_journal::disk::sim::UnsyncedWrites;
-use stead_model::{NodeId, PartitionCount, PartitionId, Random};
+use stead_model::{NodeId, PartitionCount, PartitionId, Random, Term};
 use stead_placement::{Replicas, Settings};
 use tokio::sync::oneshot;
 
@@ -50,6 +50,8 @@ pub struct World {
     /// Nodes that lost their disks.
     pub lost_nodes: BTreeSet<NodeId>,
     pub properties: Properties,
+    /// The term of the last entry that each replica had logged when its node crashed.
+    logged_terms: BTreeMap<(NodeId, PartitionId), Term>,
     run_ms: Arc<AtomicU64>,
     planted_bug: Option<PlantedBug>,
     pub observer: Observer,
@@ -83,6 +85,7 @@ impl World {
             now: 0,
             properties: Properties::default(),
             lost_nodes: BTreeSet::new(),
+            logged_terms: BTreeMap::new(),
             run_ms,
             planted_bug,
             observer: Observer::default(),
@@ -142,6 +145,20 @@ impl World {
                 self.network.start_node(machine, node);
                 self.detector.start_node(machine, node);
                 state.node = Some(node);
+                // A replica logs an entry only after its vote for that term is durable.
+                for partition in self.count.all_and_metadata() {
+                    let Some(logged) = self.logged_terms.remove(&(node, partition)) else {
+                        continue;
+                    };
+                    let term =
+                        running.block_on(running.node.consensus.group_status(partition)).term;
+                    if term < logged {
+                        let violation = format!(
+                            "partition {partition} on m{machine} fell from term {logged} to {term}"
+                        );
+                        self.properties.fail("votes survive crashes", violation);
+                    }
+                }
                 state.running = Some(running);
             }
             Err(error) => {
@@ -158,6 +175,10 @@ impl World {
     pub fn crash(&mut self, machine: MachineId, unsynced: Option<UnsyncedWrites>) {
         let Some(state) = self.machines.get_mut(machine) else { return };
         let Some(running) = state.running.take() else { return };
+        for partition in self.count.all_and_metadata() {
+            let term = running.node.consensus.log_state(partition).last.term;
+            self.logged_terms.insert((running.node.id(), partition), term);
+        }
         // Replace the disk first, so that writes of the dropped process don't reach it.
         state.disk = match unsynced {
             Some(unsynced) => state.disk.restart_after_power_loss(unsynced),

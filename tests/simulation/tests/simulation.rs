@@ -10,15 +10,6 @@ use stead_simulation::{
 
 /// The seeds that are run to find a bug.
 const BUG_SEEDS: Range<u64> = 1..301;
-/// Seeds that have found a bug. They are tried first, because these bugs need a long search from seed 1.
-const FINDING_SEEDS: [(&str, u64); 6] = [
-    ("durable-before-sync", 56),
-    ("failed-replica-keeps-running", 152),
-    ("proposal-term-ignored", 155),
-    ("read-index-without-quorum", 75),
-    ("unservable-leadership-kept", 77),
-    ("vote-not-durable", 354),
-];
 
 fn variable(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))
@@ -85,9 +76,7 @@ fn request_that_crashes_engines_spares_the_third() {
 fn planted_bugs_in_simulated_cluster_are_found() {
     let mut missed = Vec::new();
     for bug in PlantedBug::all() {
-        let known = FINDING_SEEDS.iter().find(|(name, _)| *name == bug.to_string());
-        let found = known.and_then(|(_, seed)| find_bug(bug, *seed..seed + 1, 1));
-        match found.or_else(|| find_bug(bug, BUG_SEEDS, 2)) {
+        match find_bug(bug, BUG_SEEDS, 2) {
             Some((seed, property, _)) => println!("{bug}: found by seed {seed}: {property}"),
             None => missed.push(bug.to_string()),
         }
