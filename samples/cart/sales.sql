@@ -36,6 +36,10 @@ update carts set changed_at = @time where cart = @id;
 -- on: cart/checked-out
 update carts set bought_at = @time where cart = @id;
 
+-- on: cart/@deleted
+delete from items where cart = @id;
+delete from carts where cart = @id;
+
 -- query: by-hour(hours integer = 24)
 select strftime('%Y-%m-%d %H:00', bought_at / 1000, 'unixepoch') as hour,
        count(distinct cart) as carts,

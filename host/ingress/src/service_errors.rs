@@ -105,7 +105,10 @@ fn rejection_problem(rejection: Rejection) -> Problem {
         _ => Ok(StatusCode::UNPROCESSABLE_ENTITY),
     };
     let status = status.unwrap_or(StatusCode::UNPROCESSABLE_ENTITY);
-    let problem = Problem::new(status, "rejected", rejection.message).with_code(rejection.code);
+    // The command was not rejected, so a client must not try it again under a new key.
+    let is_purged = status == StatusCode::GONE && rejection.code == "entity-purged";
+    let kind = if is_purged { "entity-purged" } else { "rejected" };
+    let problem = Problem::new(status, kind, rejection.message).with_code(rejection.code);
     match rejection.details {
         Some(details) if json::check(&details).is_ok() => problem.with_raw("details", &details),
         Some(details) => problem.with("details-base64", &BASE64_STANDARD.encode(&details)),

@@ -77,7 +77,7 @@ async fn purge_forgets_answers_and_drops_late_responses() {
     let zero = json!({"n": 0});
     let generated = node.call("jar/a", "add", &zero).await.header("stead-request-id").to_owned();
     assert_eq!(purge().await, 7);
-    assert_eq!(add_seven().await.json()["code"], "entity-purged");
+    assert_eq!(add_seven().await.json()["type"], "urn:stead:problem:entity-purged");
     assert_eq!(node.call_with_key("jar/a", "add", &generated, &zero).await.status, 410);
     assert_eq!(purge().await, 7);
     send(&node, "jar/reborn", "purge").await;
@@ -118,6 +118,13 @@ async fn all_readers_can_follow_a_purge() {
         -- on: jar/@deleted\ndelete from t where id = @id;\n\
         -- query: all\nselect id, n from t order by id";
     node.deploy_view("jars", view).await;
+    node.deploy_view("typo", &view.replace("id = @id", "id = :id")).await;
+    let listed = stead(&node, &["views"]).await.stderr;
+    assert_eq!(
+        listed.matches("id is null, because it is no field of jar/@deleted").count(),
+        1,
+        "{listed}"
+    );
     let subscription = json!({"type": "jar", "events": {"@deleted": "publish"}});
     let manifest = json!({"type": "graves", "subscriptions": {"all": subscription}});
     assert_eq!(

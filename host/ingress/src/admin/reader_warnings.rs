@@ -103,8 +103,11 @@ impl<'a> Types<'a> {
     /// A statement for several events may read a field that only some of them have.
     fn missing_field(self, SourceField { events, path, line }: &SourceField) -> Option<String> {
         let kinds: Vec<_> = events.iter().filter_map(|event| self.find_event(event).ok()).collect();
+        let is_deletion =
+            |event: &&String| event.split_once('/').is_some_and(|(_, name)| name == Event::DELETED);
+        let described = kinds.len() + events.iter().filter(is_deletion).count();
         let is_missing = |kind: &&EventKind| event_fields::find(kind, path).is_empty();
-        (kinds.len() == events.len() && kinds.iter().all(is_missing)).then(|| {
+        (described == events.len() && kinds.iter().all(is_missing)).then(|| {
             let (events, known) = (events.join(", "), known_fields(&kinds));
             format!("line {line}: {path} is null, because it is no field of {events}{known}")
         })

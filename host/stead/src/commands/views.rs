@@ -13,7 +13,7 @@ use crate::{
     client_flags::{ClientFlags, Session},
     error::CliError,
     output::{Screen, Table, escape_controls, format_count, spinner},
-    text_file::read_text,
+    text_file::{invisible_mistake, read_text},
 };
 
 /// Bounds memory; the node's own limit is lower.
@@ -105,8 +105,13 @@ pub async fn deploy(file: &Path, session: &Session) -> Result<(), CliError> {
     let sql = read_text(file, FILE_BYTES_MAX).map_err(|error| CliError::failed(error.message))?;
     let action = format!("deploying the view {name} from {}", file.display());
     let request = Request::new(Method::PUT, path(&name))
-        .body(HeaderValue::from_static("application/sql"), sql);
-    let response = session.admin.send(&action, request).await?;
+        .body(HeaderValue::from_static("application/sql"), sql.clone());
+    let response = session.admin.send(&action, request).await.map_err(|mut error| {
+        let line = error.problem.as_ref().and_then(|problem| problem.get("line")?.as_u64());
+        let cause = line.and_then(|line| invisible_mistake(&sql, usize::try_from(line).ok()?));
+        error.hints.extend(cause.map(Into::into));
+        error
+    })?;
     let Deployed { version } = response.json(&action)?;
     let screen = &session.screen;
     let status = wait_until_built(&name, version, session).await?;

@@ -11,7 +11,10 @@ use super::{
     suggestion::{closest, for_setting},
     value::{InvalidValue, TomlType},
 };
-use crate::{exit_code::ExitCode, text_file::read_text};
+use crate::{
+    exit_code::ExitCode,
+    text_file::{invisible_mistake, read_text},
+};
 
 /// The file that is read if no other is named. It may be missing.
 const DEFAULT_FILE: &str = "stead.toml";
@@ -36,7 +39,9 @@ pub fn apply(settings: &mut Settings, path: &Path, text: &str, errors: &mut Vec<
         Ok(table) => table.into_inner(),
         Err(error) => {
             let place = error.span().map_or(path.display().to_string(), |span| line_at(span.start));
-            errors.push(format!("{place}: {}", error.message()));
+            let line = error.span().map(|span| line_of(text, span.start));
+            let cause = line.and_then(|line| invisible_mistake(text, line));
+            errors.push(format!("{place}: {}", cause.unwrap_or(error.message())));
             return;
         }
     };
@@ -94,6 +99,7 @@ fn to_text(definition: &Definition, value: &DeValue<'_>) -> Result<String, Inval
                 });
         }
         (TomlType::Boolean, DeValue::Boolean(value)) => return Ok(value.to_string()),
+        (TomlType::String, DeValue::Array(_)) => "a string; write a list as \"a, b\"",
         (TomlType::String, _) => "a string",
         (TomlType::Integer, _) => "a number without quotes",
         (TomlType::Size, _) => "a size in quotes, as in \"64MiB\"",

@@ -6,7 +6,10 @@ use serde::Deserialize as _;
 use stead_model::{EntityType, Manifest};
 use toml::de::{DeTable, DeValue, Deserializer};
 
-use crate::{error::CliError, text_file::read_text};
+use crate::{
+    error::CliError,
+    text_file::{invisible_mistake, read_text},
+};
 
 /// The file name of the manifest in a project.
 pub const MANIFEST_FILE: &str = "entity.toml";
@@ -23,8 +26,10 @@ struct ManifestError {
 pub fn read_manifest(path: &Path, name: Option<&EntityType>) -> Result<Manifest, CliError> {
     let text = read_text(path, MANIFEST_BYTES_MAX)?;
     parse(&text, name).map_err(|ManifestError { line, reason }| {
+        let hints =
+            Vec::from_iter(line.and_then(|line| invisible_mistake(&text, line)).map(Into::into));
         let line = line.map_or(String::new(), |line| format!(":{line}"));
-        CliError::usage(format!("{}{line}: {reason}", path.display()))
+        CliError { hints, ..CliError::usage(format!("{}{line}: {reason}", path.display())) }
     })
 }
 
