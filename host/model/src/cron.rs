@@ -21,7 +21,7 @@ pub struct CronExpression(Box<str>);
 
 impl CronExpression {
     /// Parses an expression. It must match at least one date. Replicas call this, so it doesn't
-    /// [check the zone](Self::check_zone).
+    /// check the zone.
     ///
     /// # Errors
     /// Why it is invalid.
