@@ -13,7 +13,7 @@ use stead_schemas::{
     compatibility::{ReadableEvents, find_caller_conflicts},
 };
 
-use super::fetch_versions;
+use super::versions::fetch_versions;
 use crate::{
     client::{Client, Request},
     error::CliError,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use http::{HeaderValue, Method};
 use serde_json::{Value, json};
-use stead_api::{ComponentInfo, DeployedType, VersionInfo};
-use stead_model::{EntityType, Manifest, topic};
+use stead_api::{ComponentInfo, DeployedType};
+use stead_model::{Manifest, topic};
 use stead_schemas::{Interface, compatibility::find_caller_conflicts};
 
 use super::{Component, compatibility::breaking_changes};
@@ -74,7 +74,14 @@ pub async fn deploy(
     let changes = match &previous {
         Some(previous) if previous.is_topic() != is_topic => Ok(Vec::new()),
         Some(DeployedType { manifest, description, .. }) if is_topic => {
-            Ok(find_caller_conflicts(Interface { manifest, description }, new))
+            // Scripts deploy topics without `--force`, so only the loss of authentication needs it.
+            let conflicts = find_caller_conflicts(Interface { manifest, description }, new);
+            if manifest.authentication.is_some() && new.manifest.authentication.is_none() {
+                Ok(conflicts)
+            } else {
+                conflicts.iter().for_each(|conflict| screen.warning(escape_controls(conflict)));
+                Ok(Vec::new())
+            }
         }
         None if is_topic => Ok(Vec::new()),
         _ => breaking_changes(admin, previous.as_ref(), new, screen).await,
@@ -136,20 +143,6 @@ pub async fn fetch_deployed_type(
         Err(error) if error.exit_code == ExitCode::NotFound => Ok(None),
         Err(error) => Err(error),
     }
-}
-
-/// Fetches the kept versions of a type, which may be undeployed.
-pub async fn fetch_versions(
-    admin: &Client,
-    name: &EntityType,
-) -> Result<Vec<VersionInfo>, CliError> {
-    #[derive(serde::Deserialize)]
-    struct Versions {
-        versions: Vec<VersionInfo>,
-    }
-    let action = format!("listing the versions of {name}");
-    let request = Request::get(format!("{}/versions", type_path(name)));
-    Ok(admin.send(&action, request).await?.json::<Versions>(&action)?.versions)
 }
 
 async fn upload(

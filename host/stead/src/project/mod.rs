@@ -18,12 +18,11 @@ mod sdk_update;
 mod source_watcher;
 mod template;
 mod toolchain;
+mod versions;
 
 pub use builder::build;
 pub use component::{Component, read_component};
-pub use deployment::{
-    DEPLOY_TIMEOUT_MIN, Deployment, deploy, fetch_deployed_type, fetch_versions, print_warnings,
-};
+pub use deployment::{DEPLOY_TIMEOUT_MIN, Deployment, deploy, fetch_deployed_type, print_warnings};
 pub use example_calls::example_calls;
 pub use language::Language;
 pub use manifest::{MANIFEST_FILE, read_manifest};
@@ -33,3 +32,4 @@ pub use sdk_update::{FileAction, FileChange, SdkUpdate};
 pub use source_watcher::SourceWatcher;
 pub use template::create_project;
 pub use toolchain::missing_tools;
+pub use versions::fetch_versions;
