@@ -181,7 +181,15 @@ impl QuorumRecovery {
         let lost: BTreeSet<NodeId> = named.union(&removed).copied().collect();
         let is_awaited = |node: &NodeId| !reports.0.contains_key(node) && !lost.contains(node);
         let absent = known.into_keys().chain(members).filter(is_awaited);
-        let (departed, awaited) = absent.partition(|node| departed.contains(node));
+        // Entries that are not known to be committed may end a departure: the node has returned, and is a member again.
+        let metadata = replicas(reports, self.count.metadata());
+        let may_have_returned = |node: &NodeId| {
+            let mut unsettled =
+                metadata.values().filter(|group| group.last_entry.index > group.committed);
+            unsettled.any(|group| group.voters.contains(node) || group.learners.contains(node))
+        };
+        let (departed, awaited) =
+            absent.partition(|node| departed.contains(node) && !may_have_returned(node));
         Ok(AbsentNodes { lost, departed, awaited })
     }
 
