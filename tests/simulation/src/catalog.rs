@@ -33,17 +33,24 @@ impl ComponentDisk {
 pub struct SimulatedCatalog {
     pub components: ComponentDisk,
     pub partitions: Partitions<NativeGuests>,
+    /// Of the types that are loaded.
     metadata: Mutex<BTreeMap<EntityType, TypeMetadata>>,
+    /// What the metadata log says, even if the component is missing. Changes start from this, so no version repeats.
+    committed: Mutex<BTreeMap<EntityType, TypeMetadata>>,
 }
 
 impl SimulatedCatalog {
     /// Creates a catalog without types.
     pub fn new(components: ComponentDisk, partitions: Partitions<NativeGuests>) -> Self {
-        Self { components, partitions, metadata: Mutex::default() }
+        Self { components, partitions, metadata: Mutex::default(), committed: Mutex::default() }
     }
 
     fn metadata(&self) -> MutexGuard<'_, BTreeMap<EntityType, TypeMetadata>> {
         self.metadata.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn committed(&self) -> MutexGuard<'_, BTreeMap<EntityType, TypeMetadata>> {
+        self.committed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The components of all versions of all types.
@@ -86,7 +93,7 @@ impl TypeCatalog for SimulatedCatalog {
 
     fn plan(&self, change: TypeChange, now: TimestampMs) -> Result<TypeMetadata, DeployError> {
         let entity_type = change.entity_type().clone();
-        let mut metadata = self.metadata().get(&entity_type).cloned().unwrap_or_default();
+        let mut metadata = self.committed().get(&entity_type).cloned().unwrap_or_default();
         match change {
             TypeChange::Deploy { component, manifest } => {
                 Ok(metadata.with_deployment(VersionMetadata {
@@ -111,11 +118,15 @@ impl TypeCatalog for SimulatedCatalog {
     }
 
     fn apply(&self, entity_type: &EntityType, metadata: TypeMetadata) -> Result<(), DeployError> {
+        self.committed().insert(entity_type.clone(), metadata.clone());
         if let Some(version) = metadata.current() {
             if !self.components.components().contains_key(&version.component) {
                 return Err(DeployError::UnknownComponent(version.component));
             }
-            let deployment = deployment(version.version);
+            let deployment = stead_partition::Deployment {
+                newest_version: metadata.last,
+                ..deployment(version.version)
+            };
             self.partitions.change_service(&ServiceChange::Deploy(deployment));
         }
         self.metadata().insert(entity_type.clone(), metadata);

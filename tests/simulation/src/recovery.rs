@@ -135,7 +135,7 @@ impl World {
         }
     }
 
-    /// Whether each partition has three voters that have applied all entries, all effects are
+    /// Whether each partition has three voters that have applied all entries, all events are sent, all effects are
     /// completed, and all nodes have the same metadata and know each other.
     pub fn has_converged(&self) -> bool {
         if !self.now.is_multiple_of(100)
@@ -158,6 +158,7 @@ impl World {
                         && effects.is_ok_and(|effects| effects.is_empty())
                         && store.blocked_queues().is_ok_and(|queues| queues.is_empty())
                         && due_timers.is_ok_and(|(timers, _)| timers.is_empty())
+                        && !has_unsent_events(&store)
                 })
             };
             voters.len() == 3 && voters.iter().all(has_applied)
@@ -366,6 +367,18 @@ impl World {
         }
         text
     }
+}
+
+/// Whether the subscription has yet to read one of its events.
+fn has_unsent_events(store: &StoreReader) -> bool {
+    let subscriptions = crate::guests::manifest().deployed_subscriptions(&Default::default());
+    subscriptions.iter().any(|subscription| {
+        let cursor = store.subscription_cursor(&subscription.id).unwrap_or_default();
+        let page =
+            store.feed(cursor.position, &FeedFilter::default(), FeedLimits::new(1 << 20, 1 << 30));
+        let events = page.ok().flatten().unwrap_or_default().events;
+        events.iter().any(|read| subscription.includes(&read.event.name))
+    })
 }
 
 /// Reads the events of a feed in small pages.
