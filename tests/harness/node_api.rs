@@ -116,13 +116,7 @@ impl Node {
         let entity_type = manifest["type"].as_str().expect("a manifest with a type");
         let body = json!({"component": uploaded.json()["component"], "manifest": manifest});
         let path = format!("/types/{entity_type}");
-        let mut deployed = self.admin_request(Method::PUT, &path, &body).await;
-        // On a busy machine, nodes lose their connections. Repeating a deployment creates no further version.
-        for _ in 0..3 {
-            if deployed.status == 500 && deployed.text().contains("may or may not have changed") {
-                deployed = self.admin_request(Method::PUT, &path, &body).await;
-            }
-        }
+        let deployed = self.admin_request(Method::PUT, &path, &body).await;
         assert_eq!(deployed.status, 200, "{}", deployed.text());
         deployed.json()
     }

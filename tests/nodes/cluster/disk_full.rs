@@ -34,11 +34,7 @@ async fn node_with_full_disk_gives_up_leadership() {
             Some(full) if refused_now == 0 && full.leader_count == 0 => complete_rounds + 1,
             _ => 0,
         };
-        // Complete rounds may take long on a busy machine.
-        assert!(
-            complete_rounds > 0 || start.elapsed() < TRANSFER_TIMEOUT,
-            "{refused} refused: {status:?}"
-        );
+        assert!(start.elapsed() < TRANSFER_TIMEOUT, "{refused} refused: {status:?}");
     }
     println!("after {:.1?} and {refused} refusals other nodes led all", start.elapsed());
 
