@@ -2,10 +2,11 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
 use jsonwebtoken::{Validation, get_current_timestamp};
+use parking_lot::{Mutex, MutexGuard};
 use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value};
 use stead_model::{Authentication, Principal, RequestId};
@@ -92,7 +93,7 @@ impl CallerTokens {
     }
 
     fn cache(&self, now_s: u64) -> MutexGuard<'_, TokenCache> {
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.lock();
         if now_s.abs_diff(cache.created_at_s) >= CACHE_LIFETIME_S {
             *cache = TokenCache { created_at_s: now_s, ..TokenCache::default() };
         }

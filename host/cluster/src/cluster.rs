@@ -2,11 +2,12 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use stead_api::Service as _;
 use stead_bootstrap::{Seed, SeedResolver, Settings as BootstrapSettings};
 use stead_consensus::ClusterMode;
@@ -296,7 +297,7 @@ impl Cluster {
 
     fn spawn(&self, runtime: &Handle, task: BoxFuture<'static, ()>) {
         let task = runtime.spawn(task);
-        self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).push(task);
+        self.0.tasks.lock().push(task);
     }
 
     /// Serves on until the cluster can do without this node, as far as its [`HandoverMode`] asks for that.
@@ -349,7 +350,7 @@ impl Cluster {
         }
         loop {
             let consensus = self.0.node.consensus().clone();
-            if let Ok(status) = run_blocking(move || consensus.journal_status()).await {
+            if let Ok(status) = run_blocking(move || consensus.journal().status()).await {
                 details.set_journal_bytes(status.bytes);
             }
             tokio::time::sleep(JOURNAL_SIZE_INTERVAL).await;
@@ -397,7 +398,7 @@ impl Cluster {
 impl Inner {
     /// Removes the first task from the list.
     fn take_task(&self) -> Option<JoinHandle<()>> {
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = self.tasks.lock();
         (!tasks.is_empty()).then(|| tasks.remove(0))
     }
 }

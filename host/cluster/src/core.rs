@@ -391,7 +391,10 @@ impl<G: ActorGuests> Core<G> {
         let group = consensus.group_status(query.partition).await;
         let own_id = consensus.node_id();
         let is_member = group.voters.contains(&own_id) || group.learners.contains(&own_id);
-        if !query.needs_read_index && is_member && consensus.failure(query.partition).is_none() {
+        if !query.needs_read_index
+            && is_member
+            && consensus.journal().failure(query.partition).is_none()
+        {
             let stored = FeedQuery { wait_ms: 0, ..query.clone() };
             let Some(mut page) = self.server.entities.feed(stored).await? else { return Ok(None) };
             if !page.events.is_empty() || !page.is_last {

@@ -92,8 +92,10 @@ impl<G: ActorGuests> EntityServer<G> {
         let commit = async |partition| {
             let leading_term = || *self.consensus.leading_term(partition).borrow();
             // A leader serves only after it has committed an entry of its own term.
-            let entry =
-                EntryId { term: leading_term()?, index: self.consensus.committed(partition) };
+            let entry = EntryId {
+                term: leading_term()?,
+                index: self.consensus.journal().log(partition).state().committed,
+            };
             self.confirm_leadership(partition).await.ok()?;
             (leading_term() == Some(entry.term)).then_some((partition, entry))
         };
@@ -247,9 +249,10 @@ fn not_leader(partition: PartitionId) -> CallError {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex, OnceLock};
+    use std::sync::{Arc, OnceLock};
 
     use futures::future::BoxFuture;
+    use parking_lot::Mutex;
     use stead_consensus::{
         ClusterMode, MembershipChange, RaftChannel, RaftTransport, RaftTransportError,
     };
@@ -276,8 +279,7 @@ mod tests {
             timeout: Duration,
         ) -> BoxFuture<'static, Result<Vec<u8>, RaftTransportError>> {
             let (sender, response) = oneshot::channel();
-            if let (Some(from), Some(peer)) = (self.from.get(), &*self.to.lock().expect("no panic"))
-            {
+            if let (Some(from), Some(peer)) = (self.from.get(), &*self.to.lock()) {
                 peer.handle_message(*from, message, |bytes| drop(sender.send(bytes)));
             }
             Box::pin(async move {
@@ -304,7 +306,7 @@ mod tests {
         let (consensus, partition) = (test.consensus.clone(), PartitionId(0));
         let (own_id, follower_id) = (consensus.node_id(), follower.node_id());
         connection.from.set(own_id).expect("set once");
-        *connection.to.lock().expect("no panic") = Some(follower);
+        *connection.to.lock() = Some(follower);
         consensus.bootstrap(partition, [own_id]).await.expect("created");
         test.wait_for_leadership(partition).await;
         let (clock, config) = (Clock::system(), EngineConfig::default());
@@ -322,7 +324,7 @@ mod tests {
         consensus.change_membership(partition, learner).await.expect("added");
         let voters = MembershipChange::SetVoters([own_id, follower_id].into());
         consensus.change_membership(partition, voters).await.expect("changed");
-        *connection.to.lock().expect("no panic") = None;
+        *connection.to.lock() = None;
         assert!(server.is_leader(partition), "the leader doesn't know that it is cut off");
         let listed = list().await;
         assert!(matches!(listed, Err(CallError::Unavailable { .. })), "{listed:?}");

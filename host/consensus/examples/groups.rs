@@ -103,6 +103,6 @@ fn main() {
         let latency_us = 1e6 * writers as f64 / rate;
         println!("{writers:5} writers: {rate:8.0} entries/s, latency {latency_us:7.0} us");
     }
-    println!("{} fsyncs of the log", consensus.journal_status().log_commits);
+    println!("{} fsyncs of the log", consensus.journal().status().log_commits);
     consensus.close().expect("closed");
 }

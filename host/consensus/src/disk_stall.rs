@@ -1,13 +1,11 @@
 //! Detects that the disk of the log has stopped responding.
 
 use std::{
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How long one write of the log may take.
@@ -38,7 +36,7 @@ impl DiskStall {
 
     /// Checks the log's present write, if there is one.
     pub(crate) fn check(&self, write: Option<u64>, now: Instant) {
-        let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = self.pending.lock();
         let is_same = |pending: &PendingWrite| {
             Some(pending.write) == write && now - pending.checked <= CHECK_INTERVAL_MAX
         };

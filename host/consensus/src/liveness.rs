@@ -2,10 +2,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::{NodeId, PartitionId, Term};
 use tokio::{sync::watch, time::Instant};
 
@@ -49,7 +49,7 @@ struct Suspicion {
 
 impl Liveness {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Sets whether a node is alive. Returns whether that has changed.

@@ -1,10 +1,8 @@
 //! Proposals: what a leader appends to a partition's log.
 
-use std::{
-    fmt,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::fmt;
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::{Item, LogIndex, PartitionId, Term, TimestampMs};
 
 use crate::ProposalError;
@@ -50,7 +48,7 @@ pub(crate) struct HeldProposals(Mutex<Option<Vec<Proposal>>>);
 
 impl HeldProposals {
     fn held(&self) -> MutexGuard<'_, Option<Vec<Proposal>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Begins to hold proposals. Returns false if they are held already.

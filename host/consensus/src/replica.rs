@@ -1,14 +1,12 @@
 //! This node's replica of one group.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use openraft::{
     Config, Raft, ServerState, async_runtime::WatchReceiver, errors::ClientWriteError,
     raft::ClientWriteResult,
 };
+use parking_lot::{Mutex, MutexGuard};
 use stead_journal::PartitionLog;
 use stead_model::{LogIndex, PartitionId, Term};
 use tokio::time::Instant;
@@ -115,7 +113,7 @@ impl Replica {
     }
 
     pub(crate) fn log_retention(&self) -> MutexGuard<'_, LogRetention> {
-        self.log_retention.lock().unwrap_or_else(PoisonError::into_inner)
+        self.log_retention.lock()
     }
 
     pub(crate) fn status(&self) -> GroupStatus {

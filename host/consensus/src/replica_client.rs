@@ -1,15 +1,13 @@
 //! Calls a group's replicas on other nodes.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use openraft::{
     AnyError,
     errors::{NetworkError, RPCError, Unreachable},
 };
+use parking_lot::Mutex;
 use stead_journal::PartitionLog;
 use stead_model::NodeId;
 use tokio::time::Instant;
@@ -58,12 +56,12 @@ impl ReplicaClients {
     /// For this long, marks vote requests as part of a leadership transfer.
     pub(crate) fn mark_transfer_election(&self, duration: Duration) {
         let deadline = Instant::now() + duration;
-        *self.transfer_deadline.lock().unwrap_or_else(PoisonError::into_inner) = Some(deadline);
+        *self.transfer_deadline.lock() = Some(deadline);
     }
 
     /// Whether vote requests are part of a leadership transfer.
     pub(crate) fn is_transfer_election(&self) -> bool {
-        let deadline = *self.transfer_deadline.lock().unwrap_or_else(PoisonError::into_inner);
+        let deadline = *self.transfer_deadline.lock();
         deadline.is_some_and(|deadline| Instant::now() < deadline)
     }
 }

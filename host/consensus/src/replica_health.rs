@@ -2,13 +2,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
 
 use openraft::errors::Fatal;
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::{PartitionCount, PartitionId};
 
 use crate::raft::type_config::TypeConfig;
@@ -73,11 +71,11 @@ impl ReplicaHealth {
 
     /// The stopped replicas, with the reason.
     pub(crate) fn stopped(&self) -> MutexGuard<'_, BTreeMap<PartitionId, String>> {
-        self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stopped.lock()
     }
 
     fn without_quorum(&self) -> MutexGuard<'_, BTreeSet<PartitionId>> {
-        self.without_quorum.lock().unwrap_or_else(PoisonError::into_inner)
+        self.without_quorum.lock()
     }
 
     pub(crate) fn set_quorum(&self, partition: PartitionId, has_quorum: bool) {

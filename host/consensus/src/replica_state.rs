@@ -1,11 +1,9 @@
 //! A replica's view of its group: role, term, vote and membership.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use openraft::{ServerState, async_runtime::WatchReceiver};
+use parking_lot::Mutex;
 use stead_model::{NodeId, PartitionId, Term};
 use tokio::time::Instant;
 
@@ -38,7 +36,7 @@ pub(crate) struct MembershipCache(Mutex<Option<(Option<LogId>, Arc<Membership>)>
 
 impl MembershipCache {
     fn get(&self, stored: &StoredMembership) -> Arc<Membership> {
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.0.lock();
         match &*cached {
             Some((log_id, membership)) if log_id == stored.log_id() => Arc::clone(membership),
             _ => {

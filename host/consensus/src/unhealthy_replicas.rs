@@ -1,11 +1,9 @@
 //! Replicas that reject appends although their node is alive: their storage has failed, or their
 //! log contradicts the leader's.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::NodeId;
 
 /// The nodes whose replicas of a group rejected the last append. Clones share the set.
@@ -14,7 +12,7 @@ pub(crate) struct UnhealthyReplicas(Arc<Mutex<BTreeSet<NodeId>>>);
 
 impl UnhealthyReplicas {
     fn nodes(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn set(&self, node: NodeId, is_unhealthy: bool) {

@@ -125,7 +125,7 @@ impl TestNode {
 
     /// The number of a partition's events, once all committed entries are applied.
     fn events(&self, partition: PartitionId) -> u64 {
-        let committed = self.consensus.committed(partition);
+        let committed = self.consensus.journal().log(partition).state().committed;
         let deadline = Instant::now() + TIMEOUT;
         while *self.consensus.applied(partition).borrow() < committed {
             assert!(Instant::now() < deadline, "committed entries are not applied");
@@ -190,7 +190,7 @@ fn log_is_purged_after_checkpoints() {
         }
     }
     let deadline = Instant::now() + TIMEOUT;
-    while node.consensus.journal_status().log_segments >= 8 {
+    while node.consensus.journal().status().log_segments >= 8 {
         assert!(Instant::now() < deadline, "the log is not purged");
         std::thread::sleep(Duration::from_millis(20));
     }

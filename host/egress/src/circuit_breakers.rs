@@ -2,9 +2,10 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// After so many failures in a row, the circuit opens.
 const FAILURES_MAX: u32 = 5;
@@ -26,7 +27,7 @@ pub struct CircuitBreakers(Mutex<HashMap<Box<str>, Breaker>>);
 
 impl CircuitBreakers {
     fn hosts(&self) -> MutexGuard<'_, HashMap<Box<str>, Breaker>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Lets a request to a host pass, or returns the host's last error. The request that tests an open circuit passes once.

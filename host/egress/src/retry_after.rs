@@ -3,11 +3,11 @@
 use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant, SystemTime},
 };
 
 use http::{HeaderMap, Uri, header};
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::EntityType;
 
 /// The longest wait. A webhook's event is sent for three days.
@@ -30,7 +30,7 @@ struct Wait {
 
 impl Waits {
     fn waits(&self) -> MutexGuard<'_, HashMap<u64, Wait>> {
-        self.waits.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waits.lock()
     }
 
     /// Starts a wait, unless a longer wait is in progress.

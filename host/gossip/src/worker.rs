@@ -4,10 +4,11 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     io,
     net::{SocketAddr, UdpSocket},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use stead_model::{ClusterId, NodeId};
 use tokio::{
     io::Interest,
@@ -71,11 +72,11 @@ impl Shared {
     }
 
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Published) -> T) -> T {
-        read(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        read(&self.0.lock())
     }
 
     fn write(&self, write: impl FnOnce(&mut Published)) {
-        write(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        write(&mut self.0.lock());
     }
 
     pub(crate) fn members(&self) -> Arc<MemberList> {

@@ -6,12 +6,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::PartitionId;
 
 use crate::JournalError;
@@ -26,7 +24,7 @@ pub(crate) struct DiskSpace {
 
 impl DiskSpace {
     fn full_partitions(&self) -> MutexGuard<'_, BTreeMap<PartitionId, JournalError>> {
-        self.full_partitions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.full_partitions.lock()
     }
 
     /// Reports that a partition's store found the disk full.

@@ -7,11 +7,12 @@
 
 use std::{
     io,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     thread::JoinHandle,
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use parking_lot::Mutex;
 use stead_model::TimestampMs;
 
 /// A kind of background work.
@@ -122,16 +123,14 @@ impl<W: Send + 'static> Worker<W> {
     pub(crate) fn step<T>(&self, step: impl FnOnce(&mut W) -> T) -> Option<T> {
         match self {
             Self::Thread(_) => None,
-            Self::Simulated(worker) => {
-                Some(step(&mut worker.lock().unwrap_or_else(PoisonError::into_inner)))
-            }
+            Self::Simulated(worker) => Some(step(&mut worker.lock())),
         }
     }
 
     /// Waits until the thread has ended, unless it is the calling thread.
     pub(crate) fn join(&self) {
         let Self::Thread(thread) = self else { return };
-        let thread = thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = thread.lock().take();
         if let Some(thread) = thread.filter(|t| t.thread().id() != std::thread::current().id()) {
             thread.thread().unpark();
             // A worker that panicked has reported its failure.

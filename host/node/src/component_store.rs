@@ -6,10 +6,10 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
     time::{Duration, SystemTime},
 };
 
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use stead_model::ComponentHash;
 
@@ -76,7 +76,7 @@ impl ComponentStore {
     pub fn put(&self, bytes: &[u8]) -> Result<ComponentHash, ComponentStoreError> {
         let hash = Self::hash(bytes);
         let path = self.path(hash);
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing.lock();
         if matches!(self.get(hash), Ok(Some(_))) {
             // `remove_unused` keeps recent uploads, and this is one.
             let touched = fs::File::options()
@@ -133,7 +133,7 @@ impl ComponentStore {
             |source| ComponentStoreError::Io { path, source }
         };
         let mut removed = 0;
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing.lock();
         for file in fs::read_dir(&self.directory).map_err(at(&self.directory))? {
             let path = file.map_err(at(&self.directory))?.path();
             let hash = path.file_stem().and_then(|stem| ComponentHash::parse(stem.to_str()?));

@@ -3,10 +3,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use stead_api::{ComponentInfo, DeployError, DeployedType, VersionInfo};
 use stead_model::{
     ComponentHash, EntityType, EventNames, Manifest, SubscriptionChange, SubscriptionControls,
@@ -103,12 +104,12 @@ impl Deployments {
     /// The names of a type's events, as far as this node knows them.
     #[must_use]
     pub fn event_names(&self, entity_type: &EntityType) -> Arc<EventNames> {
-        let names = self.event_names.lock().unwrap_or_else(PoisonError::into_inner);
+        let names = self.event_names.lock();
         names.get(entity_type).cloned().unwrap_or_default()
     }
 
     fn set_event_names(&self, entity_type: &EntityType, names: EventNames) {
-        let mut all = self.event_names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.event_names.lock();
         all.insert(entity_type.clone(), Arc::new(names));
     }
 
@@ -128,11 +129,11 @@ impl Deployments {
     }
 
     fn metadata(&self) -> MutexGuard<'_, BTreeMap<EntityType, TypeMetadata>> {
-        self.metadata.lock().unwrap_or_else(PoisonError::into_inner)
+        self.metadata.lock()
     }
 
     fn load_errors(&self) -> MutexGuard<'_, BTreeMap<EntityType, String>> {
-        self.load_errors.lock().unwrap_or_else(PoisonError::into_inner)
+        self.load_errors.lock()
     }
 
     fn metadata_of(&self, entity_type: &EntityType) -> Result<TypeMetadata, DeployError> {
@@ -298,13 +299,13 @@ impl Deployments {
         let others = types.iter().filter(|other| other.manifest.entity_type != *entity_type);
         let mut types: Vec<_> = others.cloned().chain(deployed).collect();
         types.sort_by(|a, b| a.manifest.entity_type.cmp(&b.manifest.entity_type));
-        *self.deployed.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(types);
+        *self.deployed.write() = Arc::new(types);
     }
 }
 
 impl TypeCatalog for Deployments {
     fn types(&self) -> Arc<Vec<Arc<DeployedType>>> {
-        Arc::clone(&self.deployed.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.deployed.read())
     }
 
     fn unavailable_reason(&self, entity_type: &EntityType) -> Option<String> {
@@ -328,7 +329,7 @@ impl TypeCatalog for Deployments {
     }
 
     fn apply(&self, entity_type: &EntityType, metadata: TypeMetadata) -> Result<(), DeployError> {
-        let _applying = self.applying.lock().unwrap_or_else(PoisonError::into_inner);
+        let _applying = self.applying.lock();
         let is_unchanged = self.metadata().get(entity_type) == Some(&metadata);
         if is_unchanged && !self.load_errors().contains_key(entity_type) {
             return Ok(());

@@ -182,7 +182,7 @@ impl Node {
         for partition in self.0.count.all_and_metadata() {
             let leading_term = self.0.consensus.leading_term(partition);
             while leading_term.borrow().is_none() {
-                if let Some(failure) = self.0.consensus.failure(partition) {
+                if let Some(failure) = self.0.consensus.journal().failure(partition) {
                     return Err(OpenError::Partition(partition, failure));
                 }
                 if Instant::now() >= deadline {
@@ -233,7 +233,7 @@ impl Node {
             node: inner.consensus.node_id(),
             started_at: inner.started_at,
             recovery: &inner.recovery,
-            journal: inner.consensus.journal_status(),
+            journal: inner.consensus.journal().status(),
             partitions: inner.count,
             types: inner.deployments.types().len(),
             is_stopping: inner.partitions.is_stopping(),
@@ -252,7 +252,7 @@ impl Node {
             commands: counters.commands,
             queries: counters.queries,
             log_entries: counters.log_entries,
-            log_fsyncs: inner.consensus.log_commits(),
+            log_fsyncs: inner.consensus.journal().log_commits(),
             cpu_time_us: status::cpu_time_us(),
         }
     }

@@ -6,11 +6,12 @@
 use std::{
     collections::VecDeque,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_consensus::{Batch, Consensus, Proposal, ProposalError};
 use stead_journal::StoreReader;
 use stead_model::{EntityRequest, LogIndex, PartitionId, Term, TimestampMs};
@@ -127,7 +128,7 @@ impl<G: ActorGuests> PartitionActor<G> {
         let turn_state = TurnState {
             processor: PartitionProcessor::new(config),
             guests: G::default(),
-            store: PartitionStore(consensus.reader(id)),
+            store: PartitionStore(consensus.journal().reader(id)),
             actions: Vec::new(),
         };
         Self {
@@ -208,7 +209,7 @@ impl<G: ActorGuests> PartitionActor<G> {
     }
 
     fn unavailable_reason(&self) -> String {
-        match self.consensus.failure(self.id) {
+        match self.consensus.journal().failure(self.id) {
             Some(failure) => failure.to_string(),
             None => format!("partition {} has no leader on this node", self.id),
         }
@@ -216,43 +217,43 @@ impl<G: ActorGuests> PartitionActor<G> {
 
     /// Returns the store once it shows everything that was committed before this call.
     pub(crate) async fn up_to_date_store(&self) -> StoreReader {
-        let committed = self.consensus.committed(self.id);
+        let committed = self.consensus.journal().log(self.id).state().committed;
         let mut applied = self.consensus.applied(self.id);
         if *applied.borrow() < committed {
-            self.consensus.apply_committed(self.id);
+            self.consensus.journal().log(self.id).apply_committed();
             // An error means that the journal is closed.
             let _ = applied.wait_for(|applied| *applied >= committed).await;
         }
-        self.consensus.reader(self.id)
+        self.consensus.journal().reader(self.id)
     }
 
     /// Waits until the store shows another entry.
     pub(crate) async fn wait_for_next_entry(&self) {
         let mut applied = self.consensus.applied(self.id);
-        self.consensus.apply_next(self.id);
+        self.consensus.journal().log(self.id).apply_next();
         let _ = applied.changed().await;
     }
 
     pub(crate) fn counters(&self) -> Counters {
-        *self.counters.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.counters.lock()
     }
 
     /// Why this node recently could not run the partition's entities, for lack of memory or another
     /// fault of the host.
     pub(crate) fn host_fault(&self) -> Option<String> {
-        let fault = self.host_fault.lock().unwrap_or_else(PoisonError::into_inner);
+        let fault = self.host_fault.lock();
         let (at, reason) = fault.as_ref()?;
         let age_ms = self.clock.now().get().saturating_sub(at.get());
         (age_ms < HOST_FAULT_RETENTION_MS).then(|| reason.clone())
     }
 
     pub(crate) fn stuck_timer(&self) -> Option<Arc<str>> {
-        self.stuck_timer.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.stuck_timer.lock().clone()
     }
 
     fn record_host_fault(&self, reason: &str) {
         let fault = (self.clock.now(), reason.to_owned());
-        *self.host_fault.lock().unwrap_or_else(PoisonError::into_inner) = Some(fault);
+        *self.host_fault.lock() = Some(fault);
     }
 
     pub(crate) fn needs_ticks(&self) -> bool {
@@ -271,12 +272,12 @@ impl<G: ActorGuests> PartitionActor<G> {
     }
 
     fn inbox(&self) -> MutexGuard<'_, Inbox<G::Component>> {
-        self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inbox.lock()
     }
 
     fn turn_state(&self) -> MutexGuard<'_, TurnState<G>> {
         // After a panic no further request is accepted, see `submit`.
-        self.turn_state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.turn_state.lock()
     }
 
     /// Takes the inputs since the last turn. Also returns whether more requests are queued.
@@ -338,7 +339,7 @@ impl<G: ActorGuests> PartitionActor<G> {
             store,
             is_sole_voter: self.consensus.is_single_node(),
             disk_shortage: &|| {
-                self.consensus.disk_full_error().map(|shortage| shortage.to_string())
+                self.consensus.journal().disk_full_error().map(|shortage| shortage.to_string())
             },
             unavailable_reason: &|| self.unavailable_reason(),
         };
@@ -349,7 +350,7 @@ impl<G: ActorGuests> PartitionActor<G> {
         for problem in processor.take_problems() {
             self.problems.record(self.id, &problem, self.clock.now());
         }
-        *self.stuck_timer.lock().unwrap_or_else(PoisonError::into_inner) = processor.stuck_timer();
+        *self.stuck_timer.lock() = processor.stuck_timer();
         let counters = processor.counters(guests);
         let needs_ticks = counters.active + counters.queued + counters.memory_bytes > 0
             || processor.needs_ticks();
@@ -357,7 +358,7 @@ impl<G: ActorGuests> PartitionActor<G> {
         let wake_at = processor.next_wake().map_or(u64::MAX, TimestampMs::get);
         self.wake_at.store(wake_at, Ordering::SeqCst);
         self.alarm.advance_to(TimestampMs(wake_at));
-        *self.counters.lock().unwrap_or_else(PoisonError::into_inner) = counters;
+        *self.counters.lock() = counters;
         needs_turn
     }
 
@@ -370,8 +371,10 @@ impl<G: ActorGuests> PartitionActor<G> {
                 // The caller may have stopped waiting.
                 let _ = caller.send(response);
             }
-            Action::ApplyWithoutDelay => self.consensus.apply_committed(self.id),
-            Action::ApplyForSubscriptions => self.consensus.apply_for_subscriptions(self.id),
+            Action::ApplyWithoutDelay => self.consensus.journal().log(self.id).apply_committed(),
+            Action::ApplyForSubscriptions => {
+                self.consensus.journal().log(self.id).apply_for_subscriptions()
+            }
             // An error means that the node is stopping.
             Action::Send(delivery) => drop(self.deliveries.send(delivery)),
             Action::Append { term, batch, appended_at: at, items } => {

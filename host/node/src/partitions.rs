@@ -4,12 +4,13 @@ use std::{
     collections::BTreeMap,
     ops::{Add, RangeInclusive},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use stead_api::{
     CallError, CommandReply, DeadLetter, DeferredCommand, EntitySnapshot, EntityStatus,
     EntityTimer, EventPage, FeedPage, FeedQuery, ProblemsBySubscription, SubscriptionStatus,
@@ -123,7 +124,7 @@ impl<G: ActorGuests> Partitions<G> {
     /// What to send for the effects of this node's entities. Each delivery needs a call of
     /// [`Self::finish_send`]. Only the first call returns them.
     pub fn take_deliveries(&self) -> Option<mpsc::UnboundedReceiver<Delivery>> {
-        self.0.deliveries.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.deliveries.lock().take()
     }
 
     /// Takes the result of a delivery.
@@ -474,7 +475,7 @@ impl<G: ActorGuests> Partitions<G> {
             if Instant::now() >= deadline || self.is_stopping() {
                 return Ok(Some(DeferredCommand::Pending));
             }
-            consensus.apply_next(partition);
+            consensus.journal().log(partition).apply_next();
             // After the timeout, the reply is read again.
             let _ = tokio::time::timeout_at(deadline, applied.changed()).await;
             // Many clients may wait, and most entries are about other requests.
@@ -516,7 +517,9 @@ impl<G: ActorGuests> Partitions<G> {
         let FeedQuery { partition, after, .. } = *query;
         let filter = FeedFilter { types: query.types.clone() };
         let limits = entity_reader::feed_limits(query);
-        if let Some(page) = self.0.consensus.cached_feed(partition, after, &filter, limits) {
+        if let Some(page) =
+            self.0.consensus.journal().log(partition).cached_feed(after, &filter, limits)
+        {
             // Otherwise a reader of many pages would never yield its thread.
             tokio::task::consume_budget().await;
             return Ok(Some(entity_reader::feed_page(page)));
@@ -614,7 +617,7 @@ impl<G: ActorGuests> Partitions<G> {
     /// The local replica has failed and another one can become the leader.
     fn has_failed_replica(&self, partition: PartitionId) -> bool {
         let consensus = &self.0.consensus;
-        !consensus.is_single_node() && consensus.failure(partition).is_some()
+        !consensus.is_single_node() && consensus.journal().failure(partition).is_some()
     }
 
     fn actor(&self, partition: PartitionId) -> Result<(usize, &PartitionActor<G>), CallError> {

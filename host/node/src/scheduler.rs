@@ -10,12 +10,14 @@
 use std::{
     collections::VecDeque,
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicU8, Ordering},
     },
     thread,
     time::{Duration, Instant},
 };
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// The number of workers that can be replaced at the same time.
 pub(crate) const STANDBY_WORKERS: usize = 8;
@@ -309,7 +311,7 @@ impl<T: Task> RunQueue<T> {
                 return None;
             }
             ready.idle_workers += 1;
-            ready = self.0.wake.wait(ready).unwrap_or_else(PoisonError::into_inner);
+            self.0.wake.wait(&mut ready);
             ready.idle_workers -= 1;
         }
     }
@@ -330,11 +332,10 @@ impl<T: Task> RunQueue<T> {
                 return Some(index);
             }
             if ready.tasks.is_empty() || ready.is_watched {
-                ready = self.0.wake_standby.wait(ready).unwrap_or_else(PoisonError::into_inner);
+                self.0.wake_standby.wait(&mut ready);
             } else {
                 ready.is_watched = true;
-                let waited = self.0.wake_standby.wait_timeout(ready, delay);
-                ready = waited.unwrap_or_else(PoisonError::into_inner).0;
+                self.0.wake_standby.wait_for(&mut ready, delay);
                 ready.is_watched = false;
             }
         }
@@ -344,7 +345,7 @@ impl<T: Task> RunQueue<T> {
 
     fn ready(&self) -> MutexGuard<'_, Ready> {
         // Nothing panics while this lock is held.
-        self.0.ready.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.ready.lock()
     }
 }
 
@@ -406,7 +407,7 @@ mod tests {
         }
 
         fn panicked(&self, message: &str) {
-            *self.panic.lock().expect("unpoisoned") = Some(message.to_owned());
+            *self.panic.lock() = Some(message.to_owned());
         }
     }
 
@@ -472,7 +473,7 @@ mod tests {
         queue.schedule(1);
         queue.schedule(0);
         drop(workers);
-        assert_eq!(tasks[0].panic.lock().expect("unpoisoned").as_deref(), Some("poisoned"));
+        assert_eq!(tasks[0].panic.lock().as_deref(), Some("poisoned"));
         assert_eq!(tasks[1].done.load(Ordering::SeqCst), 10);
     }
 }

@@ -1,10 +1,8 @@
 //! Counts the problems of subscriptions in this node's partitions, and logs each problem once.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::BTreeMap;
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_api::ProblemsBySubscription;
 use stead_model::{PartitionId, SubscriptionId, TimestampMs};
 use stead_partition::{ProblemKind, SubscriptionProblem};
@@ -49,7 +47,7 @@ impl ProblemCounter {
     }
 
     fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -2,12 +2,10 @@
 //!
 //! The journal doesn't store it, because it can be larger than the events. Nodes keep the states of recent traces in memory.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
-};
+use std::{collections::HashMap, sync::OnceLock};
 
 use http::{HeaderMap, HeaderValue};
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::{TraceContext, TraceId};
 
 const HEADER: &str = "tracestate";
@@ -61,7 +59,7 @@ pub fn find(trace: TraceId) -> Option<String> {
 }
 
 fn lock(states: &Mutex<States>) -> MutexGuard<'_, States> {
-    states.lock().unwrap_or_else(PoisonError::into_inner)
+    states.lock()
 }
 
 /// Joins the lines of the header, and truncates the list between its members.

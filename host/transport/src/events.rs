@@ -1,15 +1,12 @@
 //! Events about the reachability of peers.
 
-use std::{
-    collections::VecDeque,
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-};
+use std::{collections::VecDeque, net::SocketAddr, sync::Arc};
 
+use parking_lot::Mutex;
 use stead_model::NodeId;
 use tokio::sync::Notify;
 
-use crate::{DisconnectKind, DisconnectReason, sync::lock};
+use crate::{DisconnectKind, DisconnectReason};
 
 /// A change of a peer's control connection. It is a hint for failure detection: an
 /// unreachable peer may still be alive.
@@ -70,7 +67,7 @@ impl EventQueue {
     }
 
     pub(crate) fn push(&self, event: PeerEvent) {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         if queue.is_closed {
             return;
         }
@@ -86,11 +83,11 @@ impl EventQueue {
     }
 
     pub(crate) fn remove_peer(&self, node: NodeId) {
-        lock(&self.queue).events.retain(|event| event.node() != node);
+        self.queue.lock().events.retain(|event| event.node() != node);
     }
 
     pub(crate) fn close(&self) {
-        lock(&self.queue).is_closed = true;
+        self.queue.lock().is_closed = true;
         self.changed.notify_one();
     }
 }
@@ -110,7 +107,7 @@ impl PeerEvents {
             if let Some(event) = self.try_next() {
                 return Some(event);
             }
-            if lock(&self.queue.queue).is_closed {
+            if self.queue.queue.lock().is_closed {
                 // An event may have been pushed between the two checks.
                 return self.try_next();
             }
@@ -120,7 +117,7 @@ impl PeerEvents {
 
     /// The next event, if one is queued.
     pub fn try_next(&mut self) -> Option<PeerEvent> {
-        lock(&self.queue.queue).events.pop_front()
+        self.queue.queue.lock().events.pop_front()
     }
 }
 

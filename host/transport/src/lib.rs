@@ -47,7 +47,6 @@ mod log_limiter;
 mod security;
 mod server;
 mod shared;
-mod sync;
 mod tls;
 mod transport;
 mod window;

@@ -1,11 +1,8 @@
 //! A limit on repeated warnings.
 
-use std::{
-    sync::Mutex,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
-use crate::sync::lock;
+use parking_lot::Mutex;
 
 /// The time between two warnings.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -25,7 +22,7 @@ impl LogLimiter {
     /// Permits a warning and returns how many were suppressed since the last one; `None` if
     /// this one is to be suppressed too.
     pub(crate) fn permit(&self, now: Instant) -> Option<u64> {
-        let warnings = &mut *lock(&self.0);
+        let warnings = &mut *self.0.lock();
         if warnings.last.is_some_and(|last| now.saturating_duration_since(last) < WARNING_INTERVAL)
         {
             warnings.suppressed += 1;

@@ -1,7 +1,8 @@
 //! Keeps the use and the closing of a database off the threads that run async tasks.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{runtime::Handle, task::JoinError};
 use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 
@@ -56,7 +57,7 @@ impl<T: Send + 'static> Drop for BlockingHandle<T> {
 }
 
 fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
+    value.lock()
 }
 
 #[cfg(test)]

@@ -3,13 +3,10 @@
 //! All clients that follow the same query share one task. It runs the query again when the view has applied more
 //! events. Clients get the latest rows. A slow one skips results, and holds at most one old result.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream};
+use parking_lot::{Mutex, MutexGuard};
 use stead_api::{LiveQuery, LiveRows, ViewError, ViewQuery};
 use tokio::{
     sync::{Semaphore, watch},
@@ -50,7 +47,7 @@ impl Default for LiveQueries {
 
 impl LiveQueries {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<LiveQuery, Arc<watch::Sender<Latest>>>> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.latest.lock()
     }
 
     /// Ends a query that no client follows.

@@ -4,11 +4,9 @@
 //! still convert that text to a real number. So triggers show the guard each value that is stored for such an event. A
 //! `real` column is approximate by its declaration, and isn't checked.
 
-use std::{
-    collections::HashSet,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::HashSet, sync::Arc};
 
+use parking_lot::Mutex;
 use rusqlite::{Connection, Error, functions::FunctionFlags, types::ValueRef};
 use stead_api::ViewParameter;
 
@@ -47,7 +45,7 @@ impl NumberGuard {
             2,
             FunctionFlags::SQLITE_UTF8,
             move |call| {
-                let numbers = numbers.lock().unwrap_or_else(PoisonError::into_inner);
+                let numbers = numbers.lock();
                 let column = columns.get(call.get::<u32>(0)? as usize);
                 match numbers.as_ref().zip(column) {
                     Some((numbers, column)) if numbers.is_rounded(call.get_raw(1), column) => {
@@ -65,7 +63,7 @@ impl NumberGuard {
 
     /// Runs the statements for an event with these numbers.
     pub fn run<T>(&self, numbers: &[&str], statements: impl FnOnce() -> T) -> T {
-        let set = |numbers| *self.0.lock().unwrap_or_else(PoisonError::into_inner) = numbers;
+        let set = |numbers| *self.0.lock() = numbers;
         set(Some(EventNumbers::new(numbers)));
         let result = statements();
         set(None);

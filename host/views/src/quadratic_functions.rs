@@ -3,8 +3,9 @@
 //! SQLite can't interrupt a function, and one such call could take minutes. So each function is replaced by a wrapper. The
 //! wrapper checks the sizes and the time limit, and calls the original on a second connection.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rusqlite::{
     Connection, Error, ffi,
     functions::{Context, FunctionFlags, SubType},
@@ -49,7 +50,7 @@ pub fn limit(
             }
             check_sizes(name, call)?;
             let arguments = (0..call.len()).map(|nth| call.get_raw(nth));
-            let originals = originals.lock().unwrap_or_else(PoisonError::into_inner);
+            let originals = originals.lock();
             let result: Value = originals
                 .prepare_cached(&sql)?
                 .query_row(params_from_iter(arguments), |row| row.get(0))?;

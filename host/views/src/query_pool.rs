@@ -7,10 +7,10 @@ use std::{
     io,
     os::unix::fs::MetadataExt as _,
     process::{Command, Stdio},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_api::ViewError;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, BufReader},
@@ -159,7 +159,7 @@ impl QueryPool {
     }
 
     fn lock(&self) -> MutexGuard<'_, IdleProcesses> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 }
 

@@ -2,12 +2,13 @@
 
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use rusqlite::Connection;
 
 use crate::quadratic_functions;
@@ -30,7 +31,7 @@ impl TimeLimit {
         let end: Arc<Mutex<Option<Instant>>> = Arc::default();
         let limit = Arc::clone(&end);
         let is_over = move || {
-            let end = *limit.lock().unwrap_or_else(PoisonError::into_inner);
+            let end = *limit.lock();
             is_stopped.load(Ordering::Relaxed) || end.is_some_and(|end| Instant::now() >= end)
         };
         quadratic_functions::limit(connection, is_over.clone())?;
@@ -40,9 +41,9 @@ impl TimeLimit {
 
     /// Runs statements within a time.
     pub fn run<T>(&self, limit: Duration, work: impl FnOnce() -> T) -> T {
-        *self.end.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + limit);
+        *self.end.lock() = Some(Instant::now() + limit);
         let result = work();
-        *self.end.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.end.lock() = None;
         result
     }
 }

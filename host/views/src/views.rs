@@ -8,12 +8,13 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_api::{ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus};
 use stead_model::{Address, EntityType, NodeId, SequenceNumber, ViewName};
 use tokio::{
@@ -444,7 +445,7 @@ impl Views {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ViewName, Copies>> {
-        self.copies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.copies.lock()
     }
 }
 

@@ -49,7 +49,7 @@ impl Observer {
     /// Reads the new entries of a node's logs.
     pub fn read_logs(&mut self, node: &Node, trace: &Trace, properties: &mut Properties) {
         for partition in node.count.all_and_metadata() {
-            let state = node.consensus.log_state(partition);
+            let state = node.consensus.journal().log(partition).state();
             let known = self.logs.entry((node.machine, partition)).or_default();
             if (state.last, state.committed) == (known.last, known.committed) {
                 continue;
@@ -107,7 +107,7 @@ impl Observer {
     /// Reads a node's store of a partition, if it has changed.
     pub fn read_store(&mut self, node: &Node, partition: PartitionId, properties: &mut Properties) {
         let machine = node.machine;
-        let rows = node.consensus.reader(partition).export().and_then(|export| {
+        let rows = node.consensus.journal().reader(partition).export().and_then(|export| {
             if self.stores.get(&(machine, partition)) == Some(&export.last_applied()) {
                 return Ok(None);
             }
@@ -142,7 +142,8 @@ fn read_entries(
 ) -> Result<Vec<Arc<Entry>>, String> {
     let mut all = Vec::new();
     while from <= last {
-        let entries = node.consensus.entries(partition, from, READ_BYTES_MAX);
+        let entries =
+            node.consensus.journal().log(partition).read(from, last.next(), READ_BYTES_MAX);
         let entries = entries.map_err(|error| error.to_string())?;
         let Some(read) = entries.last() else { break };
         from = read.index.next();

@@ -150,7 +150,7 @@ impl World {
             let has_applied = |voter: &NodeId| {
                 let machine = self.network.machine_of(*voter);
                 machine.and_then(|machine| self.node(machine)).is_some_and(|node| {
-                    let store = node.consensus.reader(partition);
+                    let store = node.consensus.journal().reader(partition);
                     let effects = store.effects(EffectId::default(), 1, 1);
                     let due_timers = store.due_timers(&Default::default(), node.clock.now(), 1, 1);
                     node.id() == *voter
@@ -190,7 +190,7 @@ impl World {
                     continue;
                 };
                 self.observer.read_store(&node, partition, &mut self.properties);
-                let (store, machine) = (node.consensus.reader(partition), node.machine);
+                let (store, machine) = (node.consensus.journal().reader(partition), node.machine);
                 let is_in_partition = |address| self.count.partition_of(address) == partition;
                 for operation in &acknowledged {
                     // Generated request ids are only kept for minutes.

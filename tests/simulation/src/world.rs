@@ -176,7 +176,7 @@ impl World {
         let Some(state) = self.machines.get_mut(machine) else { return };
         let Some(running) = state.running.take() else { return };
         for partition in self.count.all_and_metadata() {
-            let term = running.node.consensus.log_state(partition).last.term;
+            let term = running.node.consensus.journal().log(partition).state().last.term;
             self.logged_terms.insert((running.node.id(), partition), term);
         }
         // Replace the disk first, so that writes of the dropped process don't reach it.

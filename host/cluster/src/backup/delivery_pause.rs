@@ -1,11 +1,8 @@
 //! Pauses the delivery of messages and timers on this node, while a backup determines its cut.
 
-use std::{
-    ops::Range,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{ops::Range, time::Duration};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// A pause ends by itself, because the node that requested it may fail.
@@ -54,7 +51,7 @@ impl DeliveryPause {
     }
 
     fn latest(&self) -> MutexGuard<'_, Option<(u64, Range<Instant>)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,11 +1,8 @@
 //! Reads this node's stores and logs for a backup.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_api::{BackupResponse, CallError, ReplicaRead};
 use stead_consensus::Consensus;
 use stead_journal::{StoreExport, encode_entry};
@@ -45,7 +42,9 @@ impl ReplicaReader {
             ReplicaRead::Entries(after, through) => {
                 let entries = self
                     .consensus
-                    .committed_entries(partition, after, through, READ_BYTES)
+                    .journal()
+                    .log(partition)
+                    .committed_entries(after, through, READ_BYTES)
                     .map_err(unavailable)?;
                 let encoded = entries.iter().map(|entry| encode_entry(entry).into()).collect();
                 Ok(entries.last().map_or(BackupResponse::Missing, |last| {
@@ -59,7 +58,7 @@ impl ReplicaReader {
     }
 
     fn open_export(self: Arc<Self>, partition: PartitionId) -> Result<BackupResponse, CallError> {
-        let export = self.consensus.reader(partition).export().map_err(unavailable)?;
+        let export = self.consensus.journal().reader(partition).export().map_err(unavailable)?;
         let (id, last, mut exports) = (rand::random(), export.last_applied(), self.exports());
         if last == EntryId::default() {
             return Err(unavailable("the partition is still being created"));
@@ -95,7 +94,7 @@ impl ReplicaReader {
 
     /// Closes idle exports, and returns the others.
     fn exports(&self) -> MutexGuard<'_, Exports> {
-        let mut exports = self.exports.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut exports = self.exports.lock();
         exports.retain(|_, (_, used_at)| used_at.elapsed() < IDLE_TIMEOUT);
         exports
     }

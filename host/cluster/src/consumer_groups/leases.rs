@@ -3,12 +3,9 @@
 //! Leases exist only in memory. An acknowledgement completes the event's effect in the outbox. After a failover, the next
 //! leader offers all events whose completion was not committed. The outboxes limit the number of offers.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_api::{AckId, Acknowledgement, LeasedEvent};
 use stead_consensus::Consensus;
 use stead_model::{MessageResult, Rejection, SubscriptionId};
@@ -170,7 +167,7 @@ impl EventLeases {
     }
 
     fn groups(&self) -> MutexGuard<'_, BTreeMap<SubscriptionId, Offers>> {
-        self.groups.lock().unwrap_or_else(PoisonError::into_inner)
+        self.groups.lock()
     }
 }
 

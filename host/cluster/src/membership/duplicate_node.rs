@@ -1,12 +1,9 @@
 //! Detects another process with this node's identity, started from a copy of its data
 //! directory. Both would vote under one id, so one of them has to stop.
 
-use std::{
-    net::SocketAddr,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{net::SocketAddr, time::Duration};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// Gossip reports a duplicate once a minute.
@@ -18,7 +15,7 @@ pub struct DuplicateNode(Mutex<Option<(SocketAddr, Instant)>>);
 
 impl DuplicateNode {
     fn last_report(&self) -> MutexGuard<'_, Option<(SocketAddr, Instant)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Gossip reported a duplicate at an address.

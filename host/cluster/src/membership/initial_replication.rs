@@ -4,10 +4,10 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use stead_api::{ClusterNode, ClusterStatus, NodeLiveness, ViewState, ViewStatus};
 use tokio::time::Instant;
 
@@ -71,7 +71,7 @@ impl InitialReplication {
             |view: &&Option<&ViewStatus>| view.is_none_or(|view| view.state == ViewState::Building);
         let unfinished = || views.iter().filter(is_unfinished);
         let events = unfinished().flatten().map(|view| view.events).sum();
-        let mut progress = self.view_progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut progress = self.view_progress.lock();
         if progress.0 != events || unfinished().next().is_none() {
             *progress = (events, Instant::now());
         }

@@ -6,9 +6,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_api::NodeLiveness;
 use stead_model::{NodeId, TimestampMs};
 use stead_node::Clock;
@@ -57,7 +58,7 @@ impl LivenessTable {
     }
 
     fn nodes(&self) -> MutexGuard<'_, Nodes> {
-        self.0.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.nodes.lock()
     }
 
     /// Replaces what gossip knows of the nodes, this node included.

@@ -3,11 +3,12 @@
 use std::{
     collections::BTreeSet,
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
 
+use parking_lot::RwLock;
 use stead_model::NodeId;
 
 /// The blocked nodes. Clones share the same set. Checked for every message, so an empty list
@@ -25,8 +26,7 @@ impl NodeBlocklist {
     /// Whether a node is blocked.
     #[must_use]
     pub fn contains(&self, node: NodeId) -> bool {
-        self.0.has_nodes.load(Ordering::Acquire)
-            && self.0.nodes.read().unwrap_or_else(PoisonError::into_inner).contains(&node)
+        self.0.has_nodes.load(Ordering::Acquire) && self.0.nodes.read().contains(&node)
     }
 
     /// Blocks these nodes and no others.
@@ -40,7 +40,7 @@ impl NodeBlocklist {
     }
 
     fn update(&self, update: impl FnOnce(&mut BTreeSet<NodeId>)) {
-        let mut nodes = self.0.nodes.write().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.0.nodes.write();
         update(&mut nodes);
         self.0.has_nodes.store(!nodes.is_empty(), Ordering::Release);
     }

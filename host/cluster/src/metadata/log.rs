@@ -127,7 +127,7 @@ impl MetadataLog {
         mut after: SequenceNumber,
     ) -> Result<Vec<StoredEvent>, MetadataError> {
         let (address, last) = (stream.address(), self.last_sequence(stream)?);
-        let store = self.consensus.reader(self.partition);
+        let store = self.consensus.journal().reader(self.partition);
         let mut all = Vec::new();
         while after < last {
             let events = store
@@ -147,7 +147,7 @@ impl MetadataLog {
     /// # Errors
     /// If the replica can't be read.
     pub fn last_sequence(&self, stream: Stream) -> Result<SequenceNumber, MetadataError> {
-        let store = self.consensus.reader(self.partition);
+        let store = self.consensus.journal().reader(self.partition);
         let record = store.entity(&stream.address()).map_err(unreadable)?;
         Ok(record.map(|record| record.last_sequence).unwrap_or_default())
     }
@@ -203,7 +203,7 @@ impl MetadataChange {
     async fn wait_until_applied(&self, index: LogIndex) -> Result<(), MetadataError> {
         let (consensus, partition) = (&self.log.consensus, self.log.partition);
         let mut applied = consensus.applied(partition);
-        consensus.apply_committed(partition);
+        consensus.journal().log(partition).apply_committed();
         let reached = applied.wait_for(|applied| *applied >= index).await;
         reached.map(drop).map_err(|error| MetadataError::OutcomeUnknown(error.to_string()))
     }

@@ -361,8 +361,9 @@ impl TypeSync {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Mutex, mpsc};
+    use std::sync::mpsc;
 
+    use parking_lot::Mutex;
     use stead_api::DeployedType;
     use stead_consensus::ClusterMode;
     use stead_model::{Event, TimestampMs};
@@ -395,7 +396,7 @@ mod tests {
 
         fn apply(&self, _: &EntityType, _: TypeMetadata) -> Result<(), DeployError> {
             self.applying.send(()).expect("the test receives it");
-            self.finish.lock().expect("not poisoned").recv().expect("the test sends it");
+            self.finish.lock().recv().expect("the test sends it");
             Ok(())
         }
 
@@ -436,7 +437,7 @@ mod tests {
             let sync = Arc::clone(&sync);
             async move { sync.run().await }
         });
-        test.consensus.apply_committed(test.count.metadata());
+        test.consensus.journal().log(test.count.metadata()).apply_committed();
         sync.wait_until_synced(SequenceNumber(0)).await.expect("synced");
         let cart: EntityType = "cart".parse().expect("a type");
         assert_eq!(sync.check_type(&cart), Err(CallError::UnknownType(cart.clone())));

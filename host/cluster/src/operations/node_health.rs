@@ -67,7 +67,8 @@ impl HealthReporter {
     fn disk_problem(&self) -> Option<String> {
         let is_stalled = self.consensus.is_disk_stalled();
         let stalled = is_stalled.then(|| "the disk doesn't respond".to_owned());
-        stalled.or_else(|| self.consensus.disk_full_error().map(|error| error.to_string()))
+        stalled
+            .or_else(|| self.consensus.journal().disk_full_error().map(|error| error.to_string()))
     }
 
     /// This node's health.

@@ -5,10 +5,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use stead_api::TargetPlacement;
 use stead_consensus::Consensus;
 use stead_model::{FormatLevel, NodeId, PartitionCount, PartitionId};
@@ -225,13 +226,13 @@ impl PlacementController {
     }
 
     fn set_plan(&self, plan: Option<Plan>) {
-        *self.plan.lock().unwrap_or_else(PoisonError::into_inner) = plan;
+        *self.plan.lock() = plan;
     }
 
     /// Where placement wants each partition; `None` if this node is not the metadata leader.
     #[must_use]
     pub fn target_placements(&self) -> Option<Vec<(PartitionId, TargetPlacement)>> {
-        let plan = self.plan.lock().unwrap_or_else(PoisonError::into_inner);
+        let plan = self.plan.lock();
         let targets = plan.as_ref()?.partitions().map(|plan| (plan.partition, target(plan)));
         Some(targets.collect())
     }

@@ -1,11 +1,8 @@
 //! The steps in progress, at most one for each partition, and the back-off after failures.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::{NodeId, PartitionId};
 use stead_placement::{Change, Step};
 use tokio::time::Instant;
@@ -80,7 +77,7 @@ impl StepTracker {
     }
 
     fn steps(&self) -> MutexGuard<'_, Steps> {
-        self.steps.lock().unwrap_or_else(PoisonError::into_inner)
+        self.steps.lock()
     }
 
     /// The change in progress of a partition.

@@ -87,7 +87,7 @@ impl QuorumLossDetector {
 
     async fn explanation(&self, partition: PartitionId) -> Option<String> {
         if self.consensus.is_single_node() {
-            return self.consensus.failure(partition).map(|failure| failure.to_string());
+            return self.consensus.journal().failure(partition).map(|failure| failure.to_string());
         }
         let group = self.consensus.group_status(partition).await;
         if group.joint_config.is_empty() {

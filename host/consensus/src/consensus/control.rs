@@ -1,12 +1,15 @@
 //! Changes of a group's membership and leadership.
 
-use std::sync::atomic::Ordering;
+use std::{collections::BTreeMap, sync::atomic::Ordering};
 
-use stead_model::{EntryId, NodeId, PartitionId, Term};
+use stead_model::{EntryId, LogIndex, NodeId, PartitionId, Term};
 use tokio::sync::oneshot;
 
 use super::Consensus;
-use crate::{MembershipChange, MembershipError, QuorumRecoveryError, task::Task};
+use crate::{
+    MembershipChange, MembershipError, QuorumRecoveryError, log_retention::BackupPositions,
+    task::Task,
+};
 
 impl Consensus {
     /// Sets a group's first members. Must be called on only one node.
@@ -80,5 +83,11 @@ impl Consensus {
         let (respond, response) = oneshot::channel();
         self.submit(Task::ForceSingleVoter { partition, lost, above, respond });
         response.await.map_err(|_| QuorumRecoveryError::Stopping)?
+    }
+
+    /// Retains each partition's log after an index, as for a lagging replica.
+    pub fn retain_log_for_backup(&self, copied: BTreeMap<PartitionId, LogIndex>) {
+        let positions = BackupPositions { copied, reported_at: tokio::time::Instant::now() };
+        self.0.context.backup.send_replace(Some(positions));
     }
 }

@@ -1,17 +1,14 @@
 //! The API: a handle on all Raft groups of a node.
 
 mod control;
-mod journal;
 #[cfg(feature = "simulation")]
 mod simulation;
 mod status;
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    thread::JoinHandle,
-};
+use std::{sync::Arc, thread::JoinHandle};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use stead_journal::{Disk, Journal, JournalError, JournalOptions, RecoveryReport};
 use stead_model::{NodeId, PartitionId};
 use tokio::sync::oneshot;
@@ -80,6 +77,12 @@ impl Consensus {
         Ok((Self(Arc::new(inner)), report))
     }
 
+    /// The journal, for reads. Only the groups write to it.
+    #[must_use]
+    pub fn journal(&self) -> &Journal {
+        &self.0.context.journal
+    }
+
     /// Proposes a batch. Never blocks. The caller limits its proposals in flight.
     pub fn propose(&self, proposal: Proposal) {
         #[cfg(feature = "simulation")]
@@ -131,11 +134,11 @@ impl Consensus {
 
 impl Inner {
     fn stop(&self) {
-        let stop = self.stop.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let stop = self.stop.lock().take();
         if let Some(stop) = stop {
             let _ = stop.send(());
         }
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.lock().take();
         if let Some(thread) = thread.filter(|t| t.thread().id() != std::thread::current().id()) {
             let _ = thread.join();
         }

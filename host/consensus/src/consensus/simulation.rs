@@ -1,11 +1,9 @@
 //! Runs consensus in a simulation, without threads.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use stead_journal::{
     BackgroundTask, Disk, Executor, Journal, JournalError, JournalOptions, RecoveryReport,
     StepResult,
@@ -109,7 +107,7 @@ impl Consensus {
     pub async fn close_simulated(&self) -> Result<(), JournalError> {
         self.0.stop();
         let groups = &self.0.simulation.groups;
-        let groups = groups.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let groups = groups.lock().take();
         if let Some(groups) = groups {
             // An error means that the task has panicked. Then it has ended too.
             let _ = groups.await;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stead_model::{NodeId, PartitionId, Term};
+use stead_model::{LogIndex, NodeId, PartitionId, Term};
 use tokio::sync::{oneshot, watch};
 
 use super::Consensus;
@@ -94,7 +94,7 @@ impl Consensus {
         let partitions =
             partitions.take_while(|p| self.0.context.events.leading_term(*p).is_some());
         let mut unavailable: BTreeSet<_> =
-            partitions.filter(|partition| self.failure(*partition).is_some()).collect();
+            partitions.filter(|partition| self.journal().failure(*partition).is_some()).collect();
         unavailable.extend(self.0.context.health.stopped().keys());
         unavailable
     }
@@ -114,5 +114,39 @@ impl Consensus {
     #[must_use]
     pub fn snapshot_transfer_totals(&self) -> SnapshotTransferTotals {
         self.0.context.snapshot_throttle.totals()
+    }
+
+    /// Returns a channel that changes when a partition's commit index grows.
+    ///
+    /// # Panics
+    /// If there is no such partition.
+    #[must_use]
+    pub fn commit_changes(&self, partition: PartitionId) -> watch::Receiver<()> {
+        let changes = self.0.context.events.commit_changes(partition);
+        changes.expect("a partition of this journal").subscribe()
+    }
+
+    /// Watches the last index that is applied to a partition's store.
+    ///
+    /// # Panics
+    /// If there is no such partition.
+    #[must_use]
+    pub fn applied(&self, partition: PartitionId) -> watch::Receiver<LogIndex> {
+        let applied = self.0.context.events.applied_index(partition);
+        applied.expect("a partition of this journal").subscribe()
+    }
+
+    /// The problems of the journal and its disk, as messages for operators.
+    #[must_use]
+    pub fn problems(&self) -> Vec<String> {
+        let mut problems = self.journal().problems();
+        if self.is_disk_stalled() {
+            problems.push(
+                "the disk of the log doesn't respond; this node leads no partition until it does: \
+                 check the disk and the system's log"
+                    .into(),
+            );
+        }
+        problems
     }
 }

@@ -1,11 +1,8 @@
 //! Limits the snapshots that a node sends: how many at once, and how many bytes per second.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::{NodeId, PartitionId};
 use tokio::{sync::Notify, time::Instant};
 
@@ -110,7 +107,7 @@ impl Default for SnapshotThrottle {
 
 impl SnapshotThrottle {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 
     pub(crate) fn set_limits(&self, limits: SnapshotTransferLimits) {

@@ -175,7 +175,7 @@ fn leader_with_slow_disk_delays_proposals() {
             std::thread::sleep(Duration::from_millis(5));
         }
     }
-    let unwritten = cluster.node(leader).unwritten_log_bytes();
+    let unwritten = cluster.node(leader).journal().unwritten_bytes();
     println!("{unwritten} bytes wait for the disk");
     assert!((UNWRITTEN_BYTES_MAX..4 * UNWRITTEN_BYTES_MAX).contains(&unwritten), "{unwritten}");
     cluster.disk(leader).heal();

@@ -32,7 +32,7 @@ pub(crate) fn outcome(partition: PartitionId, sequence: u64) -> Item {
 
 /// The sequence number of the last event in a node's store. Checks all events.
 pub(crate) fn last_event(consensus: &Consensus, partition: PartitionId) -> u64 {
-    let reader = consensus.reader(partition);
+    let reader = consensus.journal().reader(partition);
     let record = reader.entity(&address(partition)).expect("readable");
     let last = record.map_or(0, |record| record.last_sequence.get());
     let (from, to) = (SequenceNumber(1), SequenceNumber(last));

@@ -2,10 +2,11 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, OnceLock, PoisonError, RwLock},
+    sync::{Arc, OnceLock},
 };
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 use stead_api::DeployedType;
 
 use super::{custom_routes::CustomRoutes, type_entry::TypeEntry};
@@ -69,14 +70,14 @@ pub struct TypeTableCache(RwLock<Arc<TypeTable>>);
 impl TypeTableCache {
     /// Returns the table for these types, and builds it if they have changed.
     pub fn get(&self, types: Types) -> Arc<TypeTable> {
-        let current = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner));
+        let current = Arc::clone(&self.0.read());
         if current.source.as_ref().is_some_and(|source| Arc::ptr_eq(source, &types)) {
             return current;
         }
         // Two requests may build tables at the same time. Each uses the one for the types
         // that it saw. If the older one is stored last, the next request replaces it.
         let table = Arc::new(TypeTable::build(types, &current));
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&table);
+        *self.0.write() = Arc::clone(&table);
         table
     }
 }

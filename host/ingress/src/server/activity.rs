@@ -3,12 +3,13 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::ConnectionLimits;
@@ -118,7 +119,7 @@ impl ConnectionActivity {
     }
 
     fn unread_streams(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-        self.unread_streams.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unread_streams.lock()
     }
 
     /// When the oldest unread part of a response was queued.

@@ -5,10 +5,11 @@ use std::{
     io,
     os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Instant,
 };
 
+use parking_lot::Mutex;
 use rustix::{
     fs::{FallocateFlags, fallocate},
     io::Errno,
@@ -134,7 +135,7 @@ impl DiskFile for RealFile {
     }
 
     fn write_direct(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut direct = self.direct.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut direct = self.direct.lock();
         if direct.write(&self.file, offset, bytes)? {
             return Ok(());
         }

@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, Weak},
+    sync::{Arc, OnceLock, Weak},
     time::{Duration, Instant},
 };
 
+use parking_lot::{Condvar, Mutex};
 use stead_model::{Entry, LogIndex, PartitionId};
 
 use crate::{
@@ -234,7 +235,7 @@ impl Applier {
                 if queue.closing {
                     return None;
                 }
-                queue = self.wake.wait(queue).unwrap_or_else(PoisonError::into_inner);
+                self.wake.wait(&mut queue);
                 continue;
             };
             let now = Instant::now();
@@ -256,9 +257,7 @@ impl Applier {
             let subscribed =
                 queue.subscription_deadline.map(|at| at.saturating_duration_since(now));
             let left = (delay - waited).min(subscribed.unwrap_or(delay));
-            let (woken, _) =
-                self.wake.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner);
-            queue = woken;
+            self.wake.wait_for(&mut queue, left);
         };
         Some(entries)
     }
@@ -292,7 +291,7 @@ impl ApplyQueue for Applier {
         let mut queue = lock(&self.queue);
         while queue.is_full() && !queue.closing {
             self.wake.notify_one();
-            queue = self.has_capacity.wait(queue).unwrap_or_else(PoisonError::into_inner);
+            self.has_capacity.wait(&mut queue);
         }
     }
 }

@@ -10,11 +10,9 @@ mod replay;
 #[cfg(feature = "simulation")]
 mod simulation;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
+use parking_lot::Mutex;
 use stead_model::{LogIndex, NodeId, PartitionId};
 
 pub use self::partition_log::{LogState, PartitionLog};
@@ -204,11 +202,6 @@ impl Journal {
         self.0.applier.apply_without_delay(partition, through);
     }
 
-    /// Applies a partition's entries up to an index within some milliseconds after they are committed and durable.
-    pub fn apply_for_subscriptions(&self, partition: PartitionId, through: LogIndex) {
-        self.0.applier.apply_for_subscriptions(partition, through);
-    }
-
     /// A reader of a partition's store.
     #[must_use]
     pub fn reader(&self, partition: PartitionId) -> StoreReader {
@@ -345,7 +338,7 @@ impl Inner {
         self.disk_space.close();
         self.log.close();
         self.applier.close();
-        let mut checkpointer = self.checkpointer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut checkpointer = self.checkpointer.lock();
         drop(checkpointer.take());
     }
 
@@ -353,7 +346,7 @@ impl Inner {
         for store in &*self.stores {
             store.close();
         }
-        self.lock.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.lock.lock().take();
     }
 }
 

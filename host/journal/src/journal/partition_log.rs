@@ -226,4 +226,40 @@ impl PartitionLog {
     fn store<T>(&self, look: impl FnOnce(&crate::store::Store) -> T) -> Option<T> {
         self.journal.0.stores.get(usize::from(self.partition.get())).map(|store| look(store))
     }
+
+    /// Reads the committed entries that follow an entry, at most up to an index. Returns no entries if the log is
+    /// purged, or has another entry in place of `after`. May read from disk.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub fn committed_entries(
+        &self,
+        after: EntryId,
+        through: LogIndex,
+        bytes_max: usize,
+    ) -> Result<Vec<Arc<Entry>>, JournalError> {
+        let LogState { purged_through, committed, .. } = self.state();
+        let through = through.min(committed);
+        let continues = (purged_through.index..through).contains(&after.index)
+            && (after == purged_through || self.term_of(after.index)? == Some(after.term));
+        match continues {
+            true => self.read(after.index.next(), through.next(), bytes_max),
+            false => Ok(Vec::new()),
+        }
+    }
+
+    /// Applies the next entry as soon as it is committed, instead of batching it with others.
+    pub fn apply_next(&self) {
+        self.journal.apply_without_delay(self.partition, self.applied().index.next());
+    }
+
+    /// Applies all committed entries now, instead of batching them with others.
+    pub fn apply_committed(&self) {
+        self.journal.apply_without_delay(self.partition, self.state().committed);
+    }
+
+    /// Applies all committed entries within some milliseconds, for subscriptions that wait for their events.
+    pub fn apply_for_subscriptions(&self) {
+        self.journal.0.applier.apply_for_subscriptions(self.partition, self.state().committed);
+    }
 }

@@ -1,9 +1,6 @@
 //! Journals without threads: a simulation decides when their background work happens.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use super::{Journal, RecoveryReport};
 use crate::{
@@ -36,7 +33,7 @@ impl Journal {
             BackgroundTask::Apply => self.0.applier.step(),
             BackgroundTask::Checkpoint => {
                 let checkpointer = &self.0.checkpointer;
-                let checkpointer = checkpointer.lock().unwrap_or_else(PoisonError::into_inner);
+                let checkpointer = checkpointer.lock();
                 if let Some(checkpointer) = &*checkpointer {
                     checkpointer.step(now);
                 }

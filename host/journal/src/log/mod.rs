@@ -30,9 +30,11 @@ mod writer;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
+
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 pub(crate) use compaction::remove_interrupted_compaction;
 pub(crate) use extents::{Extent, Extents};
@@ -97,7 +99,7 @@ pub(crate) struct Log {
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 /// The approximate memory that an entry takes, in bytes.
@@ -362,7 +364,7 @@ impl Log {
             Some(ReadSource::Missing) | None => return Ok(Vec::new()),
         };
         let path = path_of(extent.group.segment);
-        let _reading = self.segment_reads.read().unwrap_or_else(PoisonError::into_inner);
+        let _reading = self.segment_reads.read();
         let entries = self.open_segment(&path)?.extent(&extent, partition)?;
         let wanted = entries.into_iter().filter(|e| e.index >= from && e.index < until);
         Ok(wanted.map(Arc::new).collect())
@@ -428,7 +430,7 @@ impl Log {
             lock(&self.shared.full_segments)
                 .retain(|other| other.first_record != segment.first_record);
             // The lock need not be held: the file is removed, so no new reader can open it.
-            let has_no_reader = self.segment_reads.try_write().is_ok();
+            let has_no_reader = self.segment_reads.try_write().is_some();
             if has_no_reader
                 && let Err(error) = file.and_then(|file| file.truncate_gradually(deadline))
             {

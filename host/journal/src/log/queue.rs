@@ -3,11 +3,12 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{
-        Arc, Condvar, Mutex, MutexGuard,
+        Arc,
         atomic::{AtomicU64, AtomicUsize},
     },
 };
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use stead_model::{EntryId, LogIndex, PartitionId};
 
 use super::{Tail, carried_state::commits_record, lock};

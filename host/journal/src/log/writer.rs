@@ -3,7 +3,7 @@
 use std::{
     collections::VecDeque,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, PoisonError, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -162,15 +162,10 @@ impl LogWriter {
                 return Next::Closing;
             }
             if self.has_marker && lock(&self.shared.full).is_none() {
-                queue = self.shared.wake.wait(queue).unwrap_or_else(PoisonError::into_inner);
+                self.shared.wake.wait(&mut queue);
                 continue;
             }
-            let (woken, timeout) = self
-                .shared
-                .wake
-                .wait_timeout(queue, MARKER_DELAY)
-                .unwrap_or_else(PoisonError::into_inner);
-            queue = woken;
+            let timeout = self.shared.wake.wait_for(&mut queue, MARKER_DELAY);
             if timeout.timed_out() && queue.requests.is_empty() {
                 return Next::Idle;
             }

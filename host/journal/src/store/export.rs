@@ -1,7 +1,8 @@
 //! Exports a store to another node.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use redb::{ReadTransaction, ReadableDatabase};
 use stead_model::{EntryId, PartitionId};
 

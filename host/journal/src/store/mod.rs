@@ -55,9 +55,10 @@ mod transfer_rows;
 use std::{
     collections::HashMap,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, TryLockError},
+    sync::{Arc, OnceLock},
 };
 
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use redb::{Durability, ReadableDatabase};
 use stead_model::{Address, Entry, EntryId, LogIndex, PartitionId, Term};
 
@@ -153,7 +154,7 @@ impl Progress {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 /// The directory of the stores.
@@ -272,11 +273,7 @@ impl Store {
 
     /// Applies entries like [`Self::apply`]. Returns `None` if a checkpoint is in progress.
     pub(crate) fn try_apply(&self, entries: &[Arc<Entry>]) -> Option<Result<(), JournalError>> {
-        let mut writer = match self.writer.try_lock() {
-            Ok(writer) => writer,
-            Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            Err(TryLockError::WouldBlock) => return None,
-        };
+        let mut writer = self.writer.try_lock()?;
         Some(self.apply_locked(&mut writer, entries))
     }
 
@@ -353,15 +350,15 @@ impl Store {
         }
     }
 
-    fn database_mut(&self) -> std::sync::RwLockWriteGuard<'_, Option<Arc<OpenDatabase>>> {
-        self.database.write().unwrap_or_else(PoisonError::into_inner)
+    fn database_mut(&self) -> parking_lot::RwLockWriteGuard<'_, Option<Arc<OpenDatabase>>> {
+        self.database.write()
     }
 
     fn open_database(&self) -> Result<Arc<OpenDatabase>, JournalError> {
         if let Some(failure) = self.failure() {
             return Err(failure);
         }
-        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        let database = self.database.read();
         database.clone().ok_or(JournalError::Closed)
     }
 

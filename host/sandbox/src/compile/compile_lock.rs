@@ -1,9 +1,8 @@
 //! A lock with a timeout, so that one component is compiled at a time.
 
-use std::{
-    sync::{Arc, Condvar, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::{Condvar, Mutex};
 
 /// The lock.
 #[derive(Debug, Default)]
@@ -19,11 +18,8 @@ pub(super) struct CompileGuard(Arc<CompileLock>);
 impl CompileLock {
     /// Returns nothing if the lock isn't released before the timeout.
     pub(super) fn acquire(self: &Arc<Self>, timeout: Duration) -> Option<CompileGuard> {
-        let is_locked = self.is_locked.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut is_locked, _) = self
-            .released
-            .wait_timeout_while(is_locked, timeout, |is_locked| *is_locked)
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut is_locked = self.is_locked.lock();
+        self.released.wait_while_for(&mut is_locked, |is_locked| *is_locked, timeout);
         if *is_locked {
             return None;
         }
@@ -34,7 +30,7 @@ impl CompileLock {
 
 impl Drop for CompileGuard {
     fn drop(&mut self) {
-        *self.0.is_locked.lock().unwrap_or_else(PoisonError::into_inner) = false;
+        *self.0.is_locked.lock() = false;
         self.0.released.notify_one();
     }
 }

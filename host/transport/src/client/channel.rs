@@ -1,8 +1,7 @@
 //! One channel to one peer. It outlives its connections.
 
-use std::sync::Mutex;
-
 use bytes::Bytes;
+use parking_lot::Mutex;
 use stead_model::NodeId;
 use tokio::sync::{Notify, oneshot};
 
@@ -11,7 +10,6 @@ use crate::{
     CallError, Channel, ChannelLimits, DisconnectReason, NoResponseReason,
     frame::{Failure, Frame, HEADER_BYTES},
     frame_stream::{Outbox, Taken},
-    sync::lock,
     window::Window,
 };
 
@@ -117,7 +115,7 @@ impl PeerChannel {
         unreachable: impl FnOnce() -> Option<DisconnectReason>,
     ) -> Result<u64, CallError> {
         let (node, channel) = (self.node, self.channel);
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         match &state.connection {
             Connection::Connected => {}
             Connection::Unused | Connection::Connecting => {
@@ -152,7 +150,7 @@ impl PeerChannel {
     }
 
     pub(super) fn cancel(&self, id: u64) -> Cancelled {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let cancelled = state.calls.cancel(id);
         // A smaller call behind it may fit the window.
         if cancelled == Cancelled::Queued && state.calls.has_queued() {
@@ -173,7 +171,7 @@ impl PeerChannel {
 /// For other parts of this node.
 impl PeerChannel {
     pub(super) fn signal(&self, signal: Signal) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let disconnects = matches!(state.signal, Some(Signal::Disconnect(_)));
         if !(disconnects && signal == Signal::ConnectNow) {
             state.signal = Some(signal);
@@ -185,7 +183,7 @@ impl PeerChannel {
     /// The peer has connected to this node, in the process with this epoch. So the peer is
     /// alive, and a connection to an earlier process is dead.
     pub(super) fn mark_peer_alive(&self, epoch: u64) {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let is_outdated = state.epoch.is_some_and(|connected| connected < epoch);
         let is_disconnected = matches!(state.connection, Connection::Disconnected(_));
         drop(state);
@@ -198,7 +196,7 @@ impl PeerChannel {
 
     /// Refuses new calls. Sent calls may still complete.
     pub(super) fn drain(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.is_draining = true;
         let is_connected = state.connection == Connection::Connected;
         let queued = if is_connected { Vec::new() } else { state.calls.remove_queued() };
@@ -210,7 +208,7 @@ impl PeerChannel {
 
     /// Why the peer is unreachable, if it is known to be.
     pub(super) fn unreachable_reason(&self) -> Option<DisconnectReason> {
-        match &lock(&self.state).connection {
+        match &self.state.lock().connection {
             Connection::Disconnected(reason) => Some(reason.clone()),
             Connection::PeerStopping => Some(DisconnectReason::PeerStopping),
             Connection::Unused
@@ -221,7 +219,7 @@ impl PeerChannel {
     }
 
     pub(super) fn status(&self) -> ChannelStatus {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let is_connected =
             matches!(state.connection, Connection::Connected | Connection::PeerStopping);
         let (in_flight, queued) = (state.calls.in_flight(), state.calls.queued());
@@ -232,14 +230,14 @@ impl PeerChannel {
 /// For the channel's task.
 impl PeerChannel {
     pub(super) async fn wait_for_first_call(&self) {
-        while lock(&self.state).connection == Connection::Unused {
+        while self.state.lock().connection == Connection::Unused {
             self.signalled.notified().await;
         }
     }
 
     pub(super) async fn next_signal(&self) -> Signal {
         loop {
-            if let Some(signal) = lock(&self.state).signal.take() {
+            if let Some(signal) = self.state.lock().signal.take() {
                 return signal;
             }
             self.signalled.notified().await;
@@ -249,7 +247,7 @@ impl PeerChannel {
     /// Begins an attempt to connect, which obsoletes earlier signals. Returns false if this
     /// node is stopping.
     pub(super) fn begin_connecting(&self) -> bool {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.signal = None;
         if state.connection == Connection::Unused {
             state.connection = Connection::Connecting;
@@ -258,7 +256,7 @@ impl PeerChannel {
     }
 
     pub(super) fn set_connected(&self, epoch: u64, payload_max: usize, window: Window) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.connection = Connection::Connected;
         state.epoch = Some(epoch);
         state.payload_max = payload_max;
@@ -287,7 +285,7 @@ impl PeerChannel {
 
     fn end_connection(&self, next: Connection, reason: &DisconnectReason) {
         let (node, channel) = (self.node, self.channel);
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.connection = next;
         state.epoch = None;
         // The peer's next process may have a higher limit.
@@ -307,7 +305,7 @@ impl PeerChannel {
 /// For the connection.
 impl PeerChannel {
     pub(super) fn send_ping(&self) {
-        lock(&self.state).sends_ping = true;
+        self.state.lock().sends_ping = true;
         self.outbox_changed.notify_one();
     }
 
@@ -328,7 +326,7 @@ impl PeerChannel {
             }
             Frame::Pong => Ok(()),
             Frame::Goodbye => {
-                let mut state = lock(&self.state);
+                let mut state = self.state.lock();
                 state.connection = Connection::PeerStopping;
                 state.sends_goodbye = true;
                 let queued = state.calls.remove_queued();
@@ -345,7 +343,7 @@ impl PeerChannel {
 
     fn complete(&self, id: u64, result: Result<Bytes, CallError>) -> Result<(), DisconnectReason> {
         let caller = {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             let caller = state.calls.complete(id).ok_or_else(|| {
                 DisconnectReason::ProtocolError(format!("request {id} awaits no response"))
             })?;
@@ -362,7 +360,7 @@ impl PeerChannel {
 
 impl Outbox for PeerChannel {
     fn take(&self, frames: &mut Vec<Frame>) -> Taken {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if std::mem::take(&mut state.sends_ping) {
             frames.push(Frame::Ping);
         }

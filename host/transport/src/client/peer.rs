@@ -1,12 +1,9 @@
 //! A node that this node calls.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-    time::Instant,
-};
+use std::{net::SocketAddr, sync::Arc, time::Instant};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use stead_model::NodeId;
 use tokio::{sync::oneshot, time::timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -15,7 +12,7 @@ use super::{
     call_queue::Cancelled,
     channel::{ChannelStatus, PeerChannel, Signal},
 };
-use crate::{CallError, Channel, ChannelLimits, DisconnectReason, PerChannel, sync::lock};
+use crate::{CallError, Channel, ChannelLimits, DisconnectReason, PerChannel};
 
 #[derive(Debug)]
 pub(crate) struct Peer {
@@ -52,12 +49,12 @@ impl Peer {
     }
 
     pub(super) fn address(&self) -> SocketAddr {
-        *lock(&self.address)
+        *self.address.lock()
     }
 
     /// Sets the peer's address. A changed address closes the connections to the old one.
     pub(crate) fn set_address(&self, address: SocketAddr) {
-        let before = std::mem::replace(&mut *lock(&self.address), address);
+        let before = std::mem::replace(&mut *self.address.lock(), address);
         if before != address {
             let reason = DisconnectReason::AddressChanged(address);
             self.channels().for_each(|channel| channel.signal(Signal::Disconnect(reason.clone())));

@@ -1,14 +1,12 @@
 //! The registry of accepted connections: one per client and channel.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
+use parking_lot::Mutex;
 use stead_model::NodeId;
 use tokio_util::sync::CancellationToken;
 
-use crate::{Channel, PerChannel, RefusalReason, sync::lock};
+use crate::{Channel, PerChannel, RefusalReason};
 
 #[derive(Debug)]
 struct Entry {
@@ -55,7 +53,7 @@ impl ConnectionRegistry {
     }
 
     pub(crate) fn connections(&self) -> usize {
-        lock(&self.state).connections
+        self.state.lock().connections
     }
 
     /// Registers a connection. It replaces the client's earlier connection on the same channel,
@@ -67,7 +65,7 @@ impl ConnectionRegistry {
         channel: Channel,
         connection: u64,
     ) -> Result<Registration, RefusalReason> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let State { clients, connections, last_id } = &mut *state;
         let client = clients.entry(node).or_insert_with(|| Client { epoch, ..Client::default() });
         if client.epoch > epoch {
@@ -114,7 +112,7 @@ fn remove_if_unused(clients: &mut BTreeMap<NodeId, Client>, node: NodeId) {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let mut state = lock(&self.registry.state);
+        let mut state = self.registry.state.lock();
         let Some(client) = state.clients.get_mut(&self.node) else { return };
         let slot = client.channels.get_mut(self.channel);
         if slot.as_ref().is_some_and(|entry| entry.id == self.id) {
@@ -146,7 +144,7 @@ mod tests {
         assert_eq!(late.err(), Some(RefusalReason::Superseded));
         drop((other, second));
         assert_eq!(registry.connections(), 0);
-        assert!(lock(&registry.state).clients.is_empty());
+        assert!(registry.state.lock().clients.is_empty());
     }
 
     #[test]
@@ -173,7 +171,7 @@ mod tests {
             let refused = registry.register(NodeId(node), 1, Channel::Log, 1);
             assert_eq!(refused.err(), Some(RefusalReason::TooManyConnections));
         }
-        assert_eq!(lock(&registry.state).clients.len(), 2);
+        assert_eq!(registry.state.lock().clients.len(), 2);
         assert!(registry.register(NODE, 1, Channel::Log, 2).is_ok(), "it replaces its own");
     }
 }

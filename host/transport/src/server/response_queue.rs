@@ -1,15 +1,13 @@
 //! The responses that one accepted connection has to send.
 
-use std::sync::Mutex;
-
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::{
     ChannelLimits,
     frame::{Failure, Frame},
     frame_stream::{Outbox, Taken},
-    sync::lock,
     window::Window,
 };
 
@@ -60,7 +58,7 @@ impl ResponseQueue {
             return self.fail(id, request, Failure::TooLarge);
         }
         let bytes = payload.len() as u64;
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         // An empty queue takes a response of any size.
         if !state.responses.is_empty() && state.response_bytes + bytes > self.bytes_max {
             drop(state);
@@ -72,10 +70,10 @@ impl ResponseQueue {
 
     /// Queues a failure in place of a response.
     pub(crate) fn fail(&self, id: u64, request: Window, failure: Failure) {
-        self.push(lock(&self.state), Frame::NoResponse { id, failure }, request);
+        self.push(self.state.lock(), Frame::NoResponse { id, failure }, request);
     }
 
-    fn push(&self, mut state: std::sync::MutexGuard<'_, State>, frame: Frame, request: Window) {
+    fn push(&self, mut state: parking_lot::MutexGuard<'_, State>, frame: Frame, request: Window) {
         if !state.is_closed {
             state.responses.push((frame, request));
             self.changed.notify_one();
@@ -87,7 +85,7 @@ impl ResponseQueue {
 impl ResponseQueue {
     /// Counts a request against the window.
     pub(super) fn add_request(&self, request: Window) {
-        lock(&self.state).open_requests.add(request);
+        self.state.lock().open_requests.add(request);
     }
 
     /// Waits until the window has room. Only clients that exceed their window wait here.
@@ -98,28 +96,28 @@ impl ResponseQueue {
     }
 
     fn is_full(&self) -> bool {
-        let open = lock(&self.state).open_requests;
+        let open = self.state.lock().open_requests;
         open.calls >= self.window.calls || open.bytes >= self.window.bytes
     }
 
     pub(super) fn send_pong(&self) {
-        lock(&self.state).sends_pong = true;
+        self.state.lock().sends_pong = true;
         self.changed.notify_one();
     }
 
     pub(super) fn send_goodbye(&self) {
-        lock(&self.state).sends_goodbye = true;
+        self.state.lock().sends_goodbye = true;
         self.changed.notify_one();
     }
 
     pub(super) fn receive_goodbye(&self) {
-        lock(&self.state).client_said_goodbye = true;
+        self.state.lock().client_said_goodbye = true;
         self.changed.notify_one();
     }
 
     /// Discards all responses, now and later.
     pub(super) fn close(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.is_closed = true;
         state.responses = Vec::new();
     }
@@ -127,7 +125,7 @@ impl ResponseQueue {
 
 impl Outbox for ResponseQueue {
     fn take(&self, frames: &mut Vec<Frame>) -> Taken {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if std::mem::take(&mut state.sends_pong) {
             frames.push(Frame::Pong);
         }

@@ -5,10 +5,11 @@ use std::{
     fs::{self, File},
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use rusqlite::{Connection, OpenFlags};
 use stead_model::{NodeId, ViewName};
 use tokio::time::Instant;
@@ -85,7 +86,7 @@ impl Exports {
         // Not on the runtime's threads: a stopping node must not wait for the snapshot.
         let writer =
             std::thread::Builder::new().name("stead-view-export".into()).spawn(move || {
-                let _writing = exports.writing.lock().unwrap_or_else(PoisonError::into_inner);
+                let _writing = exports.writing.lock();
                 written.get_or_init(|| write(&database).map_err(|error| error.to_string()));
             });
         if let Err(error) = writer {
@@ -107,7 +108,7 @@ impl Exports {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, (Snapshot, Instant)>> {
-        self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.snapshots.lock()
     }
 }
 

@@ -2,12 +2,13 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::Bytes;
 use futures::future::join_all;
+use parking_lot::Mutex;
 use stead_api::{FeedEvent, FeedQuery, Service};
 use stead_model::{EntityType, Event, FeedPosition, PartitionId, RecordedEvent, TypeVersion};
 use tokio::{sync::watch, time::sleep};
@@ -60,7 +61,7 @@ impl RecentEventsByType {
         service: &Arc<dyn Service>,
         entity_type: &EntityType,
     ) -> watch::Receiver<RecentEvents> {
-        let mut types = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut types = self.0.lock();
         if let Some(sender) = types.get(entity_type) {
             return sender.subscribe();
         }
@@ -93,7 +94,7 @@ impl RecentEventsByType {
             sender.closed().await;
             // Abandoned reads keep waiting on other nodes. Clients that reconnect quickly must not multiply them.
             sleep(Duration::from_secs(1)).await;
-            let mut types = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut types = self.0.lock();
             if sender.is_closed() {
                 types.remove(entity_type);
                 return;

@@ -10,12 +10,13 @@ mod file;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use faults::Faults;
 use file::FileState;
+use parking_lot::{Mutex, MutexGuard};
 use stead_model::Random;
 
 use super::{Disk, DiskFile, DiskLock};
@@ -100,7 +101,7 @@ impl SimDisk {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock()
     }
 
     /// The state, unless the machine has lost power or was restarted.

@@ -10,11 +10,10 @@
 
 use std::{
     fmt, io,
-    sync::{
-        PoisonError, RwLock,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
+
+use parking_lot::RwLock;
 
 use super::BLOCK;
 use crate::format::{Kind, seal, store::BlockChecksumsRow, unseal};
@@ -60,7 +59,7 @@ impl BlockChecksums {
 
     /// Updates the checksums of data that is about to be written.
     pub(crate) fn update(&self, offset: u64, data: &[u8]) {
-        let mut blocks = self.blocks.write().unwrap_or_else(PoisonError::into_inner);
+        let mut blocks = self.blocks.write();
         let end = (offset + data.len() as u64).div_ceil(BLOCK as u64) as usize;
         if blocks.len() < end {
             blocks.resize(end, UNKNOWN);
@@ -88,7 +87,7 @@ impl BlockChecksums {
         if complete_blocks.len() < BLOCK {
             return Ok(());
         }
-        let blocks = self.blocks.read().unwrap_or_else(PoisonError::into_inner);
+        let blocks = self.blocks.read();
         let mut has_unknown = false;
         for (number, block) in (first..).zip(complete_blocks.chunks_exact(BLOCK)) {
             match blocks.get(number).copied().unwrap_or(UNKNOWN) {
@@ -109,12 +108,12 @@ impl BlockChecksums {
 
     /// Removes the checksums behind the file's new end.
     pub(crate) fn truncate(&self, length: u64) {
-        let mut blocks = self.blocks.write().unwrap_or_else(PoisonError::into_inner);
+        let mut blocks = self.blocks.write();
         blocks.truncate(length.div_ceil(BLOCK as u64) as usize);
     }
 
     pub(crate) fn encode(&self, slots: &[u8]) -> Vec<u8> {
-        let blocks = self.blocks.read().unwrap_or_else(PoisonError::into_inner);
+        let blocks = self.blocks.read();
         let checksums: Vec<u8> =
             blocks.iter().flat_map(|checksum| checksum.to_le_bytes()).collect();
         seal(
@@ -134,7 +133,7 @@ impl BlockChecksums {
         }
         let checksums =
             row.checksums.0.as_chunks().0.iter().map(|checksum| u32::from_le_bytes(*checksum));
-        *self.blocks.write().unwrap_or_else(PoisonError::into_inner) = checksums.collect();
+        *self.blocks.write() = checksums.collect();
         true
     }
 }

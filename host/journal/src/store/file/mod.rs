@@ -7,12 +7,13 @@ mod spill;
 use std::{
     io,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use redb::StorageBackend;
 use stead_model::PartitionId;
 
@@ -108,7 +109,7 @@ impl StoreFile {
     }
 
     fn spill(&self) -> MutexGuard<'_, Spill> {
-        self.spill.lock().unwrap_or_else(PoisonError::into_inner)
+        self.spill.lock()
     }
 
     /// Loads the blocks' checksums. Returns whether they belong to the file's present state. If
