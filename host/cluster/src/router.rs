@@ -141,8 +141,11 @@ impl Router {
     ) -> Result<CommandReply, CallError> {
         let partition = self.count.partition_of(&command.address);
         let request = |may_have_executed: bool| {
-            let is_first_attempt = command.is_first_attempt && !may_have_executed;
-            Request::Command(Command { is_first_attempt, ..command.clone() })
+            let mut command = command.clone();
+            if may_have_executed {
+                command.origin.mark_repeated();
+            }
+            Request::Command(command.into())
         };
         let outcome_unknown =
             |reason| CallError::OutcomeUnknown { request: command.request_id.clone(), reason };

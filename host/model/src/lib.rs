@@ -8,6 +8,7 @@
 
 mod address;
 mod authentication;
+mod backoff;
 mod cloud_event;
 mod consumer_group;
 mod cron;
@@ -26,6 +27,7 @@ mod limits;
 mod manifest;
 mod media_type;
 mod message;
+mod origin;
 mod outcome;
 mod outgoing_request;
 mod partitioning;
@@ -44,6 +46,7 @@ mod webhook;
 
 pub use address::{Address, AddressError, ENTITY_ID_BYTES_MAX, EntityId, EntityType};
 pub use authentication::{Authentication, Principal};
+pub use backoff::Backoff;
 pub use cloud_event::RecordedEvent;
 pub use consumer_group::{ConsumerGroup, GroupEvent};
 pub use cron::CronExpression;
@@ -66,11 +69,12 @@ pub use manifest::{
 };
 pub use media_type::{is_json, media_type};
 pub use message::{Message, MessageResult};
+pub use origin::{Attempt, MessageOrder, Origin, Sender};
 pub use outcome::{Event, Lifecycle, Outcome, Rejection};
 pub use outgoing_request::{OutgoingRequest, Receiver};
 pub use partitioning::{PartitionCount, PartitionCountError};
 pub use random::Random;
-pub use request::{Command, EntityRequest, Query, Sender};
+pub use request::{Command, EntityRequest, Query};
 pub use request_id::{RequestDigest, RequestId, RequestIdError};
 pub use subscription::{
     EventMessage, KeyError, SUBSCRIPTIONS_MAX, Subscription, SubscriptionCursor, SubscriptionId,

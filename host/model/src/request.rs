@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{Address, EffectId, EntryId, MessageId, Principal, RequestId, TraceContext};
+use crate::{Address, EffectId, Origin, Principal, RequestId, TraceContext};
 
 /// A request to one entity.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EntityRequest {
     /// Handle a command.
     Command(Command),
@@ -53,7 +53,7 @@ impl EntityRequest {
 }
 
 /// A command to an entity.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
     /// The entity.
     pub address: Address,
@@ -63,38 +63,12 @@ pub struct Command {
     pub body: Bytes,
     /// The idempotency key.
     pub request_id: RequestId,
-    /// The request id was generated for this attempt, so no outcome can be recorded
-    /// under it.
-    pub is_first_attempt: bool,
-    /// For a message: all effects of its stream in log entries before this one are completed, so
-    /// their replies aren't needed any more.
-    pub completed_before: EntryId,
-    /// The predecessor of a pipelined message. The entity refuses this command unless it has accepted the predecessor.
-    /// Boxed to keep other commands small.
-    pub predecessor: Option<Box<MessageId>>,
-    /// Who sent it.
-    pub sender: Sender,
+    /// Where it comes from.
+    pub origin: Origin,
     /// The trace to which it belongs. `None` if it starts one.
     pub trace: Option<TraceContext>,
-    /// The client doesn't wait for the result: the command is recorded now, and handled later.
-    pub is_deferred: bool,
-    /// A subscription sends it for an event. Unlike other messages, it is subject to back-pressure.
-    pub is_event: bool,
     /// The client, if the type authenticates its callers.
     pub principal: Option<Arc<Principal>>,
-}
-
-/// Who sent a command.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Sender {
-    /// A client of the HTTP API.
-    Client,
-    /// An entity, by a message.
-    Entity(Address),
-    /// The receiver itself, by its timer with this name.
-    Timer(Box<str>),
-    /// The response to a message or HTTP request of this entity.
-    Response,
 }
 
 /// A query to an entity.

@@ -109,10 +109,17 @@ impl Guests for SandboxGuests {
         entity: &mut Self::Entity,
         command: &Command,
     ) -> Result<Result<Outcome, Rejection>, GuestFault> {
-        let Command { address, sender, principal, name, body, .. } = command;
+        let Command { address, origin, principal, name, body, .. } = command;
         match (instance, entity) {
             (Instance::Wasm(instance), Some(entity)) => stead_telemetry::execute(command, || {
-                instance.handle(entity, &address.id, sender, principal.as_ref(), name, body)
+                instance.handle(
+                    entity,
+                    &address.id,
+                    &origin.sender(),
+                    principal.as_ref(),
+                    name,
+                    body,
+                )
             })
             .map_err(fault),
             (Instance::Wasm(_), None) => {

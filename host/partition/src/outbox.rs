@@ -36,8 +36,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 use stead_model::{
     Address, Command, Effect, EffectId, EntryId, HttpRequest, LogIndex, Message, MessageId,
-    MessageResult, MessageStream, OutgoingRequest, PartitionCount, PartitionId, Receiver,
-    Rejection, RequestId, Sender, SubscriptionId, TimestampMs, TraceContext,
+    MessageOrder, MessageResult, MessageStream, Origin, OutgoingRequest, PartitionCount,
+    PartitionId, Receiver, Rejection, RequestId, SubscriptionId, TimestampMs, TraceContext,
 };
 
 pub use self::quotas::OutboxLimits;
@@ -431,9 +431,9 @@ impl Outbox {
         let stream = MessageStream { partition: self.partition, is_response: false };
         let predecessors = std::iter::once(&id).chain(following);
         let following = following.iter().zip(predecessors).map_while(|(id, predecessor)| {
-            let Delivery::Command(command) = self.delivery(*id)? else { return None };
-            let predecessor = Some(Box::new(MessageId { stream, effect: *predecessor }));
-            Some(Command { predecessor, ..*command })
+            let Delivery::Command(mut command) = self.delivery(*id)? else { return None };
+            command.origin.set_predecessor(Some(MessageId { stream, effect: *predecessor }));
+            Some(*command)
         });
         Some(Delivery::PipelinedMessages { first, following: following.collect() })
     }
@@ -474,22 +474,26 @@ impl Outbox {
         if self.planted_bug == Some(PlantedBug::MessageRepliesDeletedEarly) {
             completed_before = EntryId { index: id.entry.index.next(), ..id.entry };
         }
-        let sender = match &pending.request {
-            _ if is_response => Sender::Response,
+        let order = MessageOrder { completed_before, predecessor: None };
+        let origin = match &pending.request {
+            _ if is_response => Origin::Response(order),
             // An entity can claim this only of messages to itself.
             OutgoingRequest::Message(message)
                 if message.is_response && *address == pending.from =>
             {
-                Sender::Response
+                Origin::Response(order)
             }
             OutgoingRequest::Message(message) if message.deferred_by(&pending.from).is_some() => {
-                Sender::Client
+                Origin::Deferred(order)
             }
-            _ => Sender::Entity(pending.from.clone()),
+            _ if pending.subscription.is_some() => {
+                Origin::Subscription(pending.from.clone(), order)
+            }
+            _ => Origin::Message(pending.from.clone(), order),
         };
         // An entity can't act for a client towards another entity.
-        let principal = match (&pending.request, &sender) {
-            (OutgoingRequest::Message(message), Sender::Client) => message.principal.clone(),
+        let principal = match (&pending.request, &origin) {
+            (OutgoingRequest::Message(message), Origin::Deferred(_)) => message.principal.clone(),
             _ => None,
         };
         let trace = match &pending.request {
@@ -506,14 +510,8 @@ impl Outbox {
             name: name.clone(),
             body: body.clone(),
             request_id: RequestId::Message(message_id),
-            // A former leader may have sent it, too.
-            is_first_attempt: false,
-            completed_before,
-            predecessor: None,
-            sender,
+            origin,
             trace: Some(trace),
-            is_deferred: false,
-            is_event: pending.subscription.is_some(),
             principal,
         })))
     }

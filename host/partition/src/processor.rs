@@ -15,7 +15,7 @@ use std::{
 
 use stead_model::{
     Address, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage, EventNames,
-    FormatLevel, Item, LogIndex, RequestId, Term, Timer, TimestampMs,
+    FormatLevel, Item, LogIndex, Origin, RequestId, Term, Timer, TimestampMs,
 };
 
 use crate::{
@@ -276,11 +276,15 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             EntityRequest::TimerFailures(address) => {
                 Some(Response::TimerFailures(leadership.timers.failures_of(address)))
             }
-            EntityRequest::Command(command) if command.is_event => leadership
-                .outbox
-                .quotas
-                .refuses_events_to(&command.address)
-                .then_some(Response::MailboxFull),
+            EntityRequest::Command(command)
+                if matches!(command.origin, Origin::Subscription(..)) =>
+            {
+                leadership
+                    .outbox
+                    .quotas
+                    .refuses_events_to(&command.address)
+                    .then_some(Response::MailboxFull)
+            }
             // Entities that send to each other could otherwise block each other.
             EntityRequest::Command(command) if !command.request_id.is_for_effect() => leadership
                 .outbox

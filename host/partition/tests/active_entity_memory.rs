@@ -11,8 +11,8 @@ use std::{
 
 use bytes::Bytes;
 use stead_model::{
-    Address, Command, Description, EffectId, EntityId, EntityRequest, EntityType, EntryId, Event,
-    EventQueueId, FeedPosition, Manifest, Operation, Outcome, Query, Rejection, RequestId, Sender,
+    Address, Attempt, Command, Description, EffectId, EntityId, EntityRequest, EntityType, Event,
+    EventQueueId, FeedPosition, Manifest, Operation, Origin, Outcome, Query, Rejection, RequestId,
     SequenceNumber, SubscriptionCursor, SubscriptionId, Term, TimestampMs, TypeVersion,
 };
 use stead_partition::{
@@ -252,13 +252,8 @@ fn activate(engine: &mut Engine<EmptyGuests, ()>, count: u64) {
             name: Arc::clone(&name),
             body: Bytes::new(),
             request_id: RequestId::Generated(0),
-            is_first_attempt: true,
-            completed_before: EntryId::default(),
-            predecessor: None,
-            sender: Sender::Client,
+            origin: Origin::Client(Attempt::First),
             trace: None,
-            is_deferred: false,
-            is_event: false,
             principal: None,
         });
         let envelope = RequestEnvelope { request, deadline: TimestampMs(u64::MAX), caller: () };

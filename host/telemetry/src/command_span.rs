@@ -1,13 +1,9 @@
 //! The span of a command on the leader of its partition, with children for the mailbox, the entity's code and the commit.
 
-use std::{
-    collections::BTreeMap,
-    ops::Range,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::SystemTime,
-};
+use std::{collections::BTreeMap, ops::Range, time::SystemTime};
 
-use stead_model::{Command, SpanId, TraceContext};
+use parking_lot::{Mutex, MutexGuard};
+use stead_model::{Command, Origin, SpanId, TraceContext};
 
 use crate::{
     exporter::{QUEUE, export},
@@ -84,12 +80,15 @@ pub fn execute<T>(command: &Command, code: impl FnOnce() -> T) -> T {
 
 fn sampled(command: &Command) -> Option<(TraceContext, SpanId)> {
     let context = command.trace.filter(|trace| trace.is_sampled && QUEUE.get().is_some())?;
-    let request_id =
-        if command.is_deferred { &command.request_id.deferred() } else { &command.request_id };
+    let request_id = if matches!(command.origin, Origin::DeferringClient(_)) {
+        &command.request_id.deferred()
+    } else {
+        &command.request_id
+    };
     Some((context, SpanId::of(&command.address, request_id)))
 }
 
 fn executions() -> MutexGuard<'static, Executions> {
     static EXECUTIONS: Mutex<Executions> = Mutex::new(BTreeMap::new());
-    EXECUTIONS.lock().unwrap_or_else(PoisonError::into_inner)
+    EXECUTIONS.lock()
 }

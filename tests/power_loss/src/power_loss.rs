@@ -17,7 +17,7 @@ use stead_api::{CallError, Service};
 use stead_cluster::{Cluster, ClusterThreads, EgressOptions, ViewOptions};
 use stead_guest_builder::guest;
 use stead_journal::disk::sim::{SimDisk, UnsyncedWrites};
-use stead_model::{EntryId, GuestLimits, PartitionCount, Random, RequestId, Sender};
+use stead_model::{Attempt, GuestLimits, Origin, PartitionCount, Random, RequestId};
 use stead_node::{EngineConfig, JournalOptions, NodeOptions, PlantedBug, SandboxOptions};
 use stead_tests::{
     environment,
@@ -172,13 +172,8 @@ async fn record(node: &Cluster, command: &Command) -> Result<Acknowledgement, Fa
         name: "record".into(),
         body: json!({"serial": serial}).to_string().into(),
         request_id: RequestId::Caller(serial.as_str().into()),
-        is_first_attempt: false,
-        completed_before: EntryId::default(),
-        predecessor: None,
-        sender: Sender::Client,
+        origin: Origin::Client(Attempt::MaybeRepeated),
         trace: None,
-        is_deferred: false,
-        is_event: false,
         principal: None,
     };
     match node.command(command, Instant::now() + Duration::from_secs(2)).await {

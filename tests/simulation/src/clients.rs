@@ -9,7 +9,7 @@ use std::{
 };
 
 use stead_api::CallError;
-use stead_model::{Address, Command, EntryId, Query, Random, RequestId, Sender, SequenceNumber};
+use stead_model::{Address, Attempt, Command, Origin, Query, Random, RequestId, SequenceNumber};
 use tokio::time::Instant;
 
 use crate::{
@@ -444,13 +444,12 @@ async fn call(node: &Node, operation: Operation, timeout: Duration) -> Response 
         name,
         body,
         request_id,
-        is_first_attempt,
-        completed_before: EntryId::default(),
-        predecessor: None,
-        sender: Sender::Client,
+        origin: Origin::Client(if is_first_attempt {
+            Attempt::First
+        } else {
+            Attempt::MaybeRepeated
+        }),
         trace: None,
-        is_deferred: false,
-        is_event: false,
         principal: None,
     };
     let reply = node.core.command(command, deadline).await?;

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use stead_api::{CallError, CommandReply};
-use stead_model::{Command, EntryId, Random, RequestId, Sender};
+use stead_model::{Attempt, Command, Origin, Random, RequestId};
 use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
@@ -42,13 +42,8 @@ fn call(
         name: name.into(),
         body: "x".into(),
         request_id: RequestId::Generated(id),
-        is_first_attempt: true,
-        completed_before: EntryId::default(),
-        predecessor: None,
-        sender: Sender::Client,
+        origin: Origin::Client(Attempt::First),
         trace: None,
-        is_deferred: false,
-        is_event: false,
         principal: None,
     };
     let (sender, mut response) = oneshot::channel();

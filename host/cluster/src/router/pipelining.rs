@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stead_api::{CallError, CommandReply};
-use stead_model::{Command, Message};
+use stead_model::{Command, Message, Origin};
 use tokio::time::Instant;
 
 use super::{Attempt, EarlierAttempts, Router, attempt, crashes::Crash, is_retried};
@@ -25,7 +25,7 @@ impl Router {
         let commands = || std::iter::once(first).chain(following);
         let mut earlier = EarlierAttempts::default();
         if let Some(leader) = self.leaders.leader(self.count.partition_of(&first.address)) {
-            let request = Request::PipelinedMessages(commands().cloned().collect());
+            let request = Request::PipelinedMessages(commands().cloned().map(Into::into).collect());
             let result =
                 self.rpc.call(leader, request, deadline(), expect_response!(Command)).await;
             if let Some(crash) = Crash::of_attempt(&result)
@@ -51,10 +51,11 @@ impl Router {
         let (mut position, mut result) =
             (0, self.command_with_history(earlier.clone(), first, deadline()).await);
         for command in following {
-            if !result.as_ref().is_ok_and(|reply| may_send_next(first.is_event, reply)) {
+            if !result.as_ref().is_ok_and(|reply| may_send_next(&first.origin, reply)) {
                 break;
             }
-            let command = Command { predecessor: None, ..command.clone() };
+            let mut command = command.clone();
+            command.origin.set_predecessor(None);
             (position, result) = (
                 position + 1,
                 self.command_with_history(earlier.clone(), &command, deadline()).await,
@@ -66,6 +67,7 @@ impl Router {
 
 /// A rejected event becomes a dead letter, and later events wait for that. A rejected message of an entity doesn't
 /// delay the next message.
-fn may_send_next(is_event: bool, reply: &CommandReply) -> bool {
+fn may_send_next(origin: &Origin, reply: &CommandReply) -> bool {
+    let is_event = matches!(origin, Origin::Subscription(..));
     Message::decode_result(&reply.body).is_some_and(|result| result.is_ok() || !is_event)
 }

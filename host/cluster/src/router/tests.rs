@@ -1,11 +1,9 @@
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use stead_model::{EntryId, Message, MessageResult, Rejection, RequestId, Sender, SequenceNumber};
+use parking_lot::Mutex;
+use stead_model::{Attempt, Message, MessageResult, Origin, Rejection, RequestId, SequenceNumber};
 
 use super::*;
 use crate::rpc::{
@@ -37,17 +35,17 @@ impl FakeCluster {
     }
 
     fn set_leader(&self, leader: u128) {
-        *self.leader.lock().unwrap_or_else(PoisonError::into_inner) = Some(NodeId(leader));
+        *self.leader.lock() = Some(NodeId(leader));
         self.changes.send_replace(());
     }
 
     fn remove_leader(&self) {
-        *self.leader.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.leader.lock() = None;
         self.changes.send_replace(());
     }
 
     fn attempts(&self) -> Vec<(NodeId, Command)> {
-        self.attempts.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.attempts.lock().clone()
     }
 }
 
@@ -56,7 +54,7 @@ struct Shared(Arc<FakeCluster>);
 
 impl LeaderDirectory for Shared {
     fn leader(&self, _partition: PartitionId) -> Option<NodeId> {
-        *self.0.leader.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.leader.lock()
     }
 
     fn changes(&self) -> watch::Receiver<()> {
@@ -73,13 +71,15 @@ impl RpcTransport for Shared {
     ) -> BoxFuture<'static, Result<Bytes, RpcError>> {
         let (request, _) = decode_request(&request).expect("a request");
         let commands = match request {
-            Request::Command(command) => vec![command],
-            Request::PipelinedMessages(commands) => commands,
+            Request::Command(command) => vec![command.into()],
+            Request::PipelinedMessages(commands) => {
+                commands.into_iter().map(Command::from).collect()
+            }
             _ => panic!("only commands are sent"),
         };
         let attempts = commands.into_iter().map(|command| (to, command));
-        self.0.attempts.lock().unwrap_or_else(PoisonError::into_inner).extend(attempts);
-        let result = self.0.results.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+        self.0.attempts.lock().extend(attempts);
+        let result = self.0.results.lock().pop_front();
         let result = result.expect("no further attempt");
         Box::pin(std::future::ready(result.map(|response| encode_response(&response))))
     }
@@ -96,13 +96,8 @@ fn command() -> Command {
         name: "add".into(),
         body: Bytes::from_static(b"{}"),
         request_id: RequestId::Generated(7),
-        is_first_attempt: true,
-        completed_before: EntryId::default(),
-        predecessor: None,
-        sender: Sender::Client,
+        origin: Origin::Client(Attempt::First),
         trace: None,
-        is_deferred: false,
-        is_event: false,
         principal: None,
     }
 }
@@ -132,7 +127,7 @@ async fn refused_command_is_retried_as_first_attempt() {
         ],
     );
     assert_eq!(send(&cluster).await, Ok(reply()));
-    assert!(cluster.attempts().iter().all(|(_, command)| command.is_first_attempt));
+    assert!(cluster.attempts().iter().all(|(_, command)| command.origin.is_first_attempt()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -144,7 +139,7 @@ async fn lost_response_makes_the_retry_look_up_the_request_id() {
     assert_eq!(send(&cluster).await, Ok(reply()));
     let attempts = cluster.attempts();
     let is_first: Vec<bool> =
-        attempts.iter().map(|(_, command)| command.is_first_attempt).collect();
+        attempts.iter().map(|(_, command)| command.origin.is_first_attempt()).collect();
     assert_eq!(is_first, [true, false]);
     assert!(attempts.iter().all(|(_, command)| command.request_id == RequestId::Generated(7)));
 }
@@ -311,7 +306,7 @@ async fn request_is_retried_after_one_crash() {
         let cluster = FakeCluster::new(Some(2), [crash, Ok(Response::Command(Ok(reply())))]);
         assert_eq!(send(&cluster).await, Ok(reply()));
         let is_first_attempt =
-            cluster.attempts().last().map(|(_, command)| command.is_first_attempt);
+            cluster.attempts().last().map(|(_, command)| command.origin.is_first_attempt());
         assert_eq!(is_first_attempt, Some(false), "the outcome of the first attempt is unknown");
     }
 }
@@ -326,7 +321,7 @@ async fn send_pipelined(
     let [first, following @ ..] = [0, 1, 2].map(|number| Command {
         request_id: RequestId::Generated(number.into()),
         body: vec![number].into(),
-        is_event: true,
+        origin: Origin::Subscription(command().address, Default::default()),
         ..command()
     });
     let (position, result) =

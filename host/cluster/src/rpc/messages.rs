@@ -15,13 +15,14 @@ use stead_api::{
 };
 use stead_consensus::GroupStatus;
 use stead_model::{
-    Address, Command, ComponentHash, EffectId, EntityId, EntityType, EntryId, LogIndex, NodeId,
-    PartitionId, Query, RequestId, SequenceNumber, SubscriptionId, Term, TimerFailure, TraceId,
+    Address, ComponentHash, EffectId, EntityId, EntityType, EntryId, LogIndex, NodeId, PartitionId,
+    Query, RequestId, SequenceNumber, SubscriptionId, Term, TimerFailure, TraceId,
 };
 use stead_node::TypeChange;
 use stead_placement::Step;
 use stead_views::{CopyPart, CopyRequest};
 
+use super::command::Command;
 use crate::{
     metadata::{format_level::LevelReport, view_changes::ViewChange},
     operations::{node_details::NodeDetails, node_health::NodeHealth},

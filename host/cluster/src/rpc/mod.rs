@@ -2,6 +2,7 @@
 //! transport.
 
 pub mod client;
+pub mod command;
 pub mod limits;
 pub mod messages;
 pub mod node_transport;

@@ -147,12 +147,16 @@ impl<G: ActorGuests> RequestHandler for RpcServer<G> {
                     Err(reason) => std::future::ready(Response::Refused(reason)).boxed(),
                 }
             }
-            Request::Command(command) => {
-                async move { Response::Command(self.entities.command(command, deadline).await) }
-                    .boxed()
+            Request::Command(command) => async move {
+                Response::Command(self.entities.command(command.into(), deadline).await)
             }
+            .boxed(),
             Request::PipelinedMessages(commands) => async move {
-                Response::Command(self.entities.handle_pipeline(commands, deadline).await)
+                Response::Command(
+                    self.entities
+                        .handle_pipeline(commands.into_iter().map(Into::into).collect(), deadline)
+                        .await,
+                )
             }
             .boxed(),
             Request::Query(query) => {

@@ -12,7 +12,7 @@ use http::{HeaderName, HeaderValue, Request, Response, StatusCode, header::ALLOW
 use http_body_util::Full;
 use hyper::body::Body;
 use stead_api::{CallError, CommandReply};
-use stead_model::{Address, Command, EntityType, EntryId, Query, RequestId, Sender, TimestampMs};
+use stead_model::{Address, Attempt, Command, EntityType, Origin, Query, RequestId, TimestampMs};
 use stead_telemetry::{RequestSpan, trace_state};
 
 use super::{
@@ -125,7 +125,13 @@ async fn call_entity(
             if is_deferred {
                 deferred::check_size(&body)?;
             }
-            let is_first_attempt = caller_key.is_none();
+            let attempt =
+                if caller_key.is_none() { Attempt::First } else { Attempt::MaybeRepeated };
+            let origin = if is_deferred {
+                Origin::DeferringClient(attempt)
+            } else {
+                Origin::Client(attempt)
+            };
             let request_id = caller_key.unwrap_or_else(generate_request_id);
             let command = Command {
                 address,
@@ -135,13 +141,8 @@ async fn call_entity(
                     || request_id.clone(),
                     |caller| caller.scoped_request_id(&request_id),
                 ),
-                is_first_attempt,
-                completed_before: EntryId::default(),
-                predecessor: None,
-                sender: Sender::Client,
+                origin,
                 trace,
-                is_deferred,
-                is_event: false,
                 principal,
             };
             call_command(ingress, table, operation, command, request_id, deadline).await
@@ -208,7 +209,8 @@ async fn call_command(
     request_id: RequestId,
     deadline: Instant,
 ) -> Result<Response<Full<Bytes>>, Problem> {
-    let deferred_to = command.is_deferred.then(|| command.address.clone());
+    let deferred_to =
+        matches!(command.origin, Origin::DeferringClient(_)).then(|| command.address.clone());
     let call = ingress.service.command(command, deadline);
     let problem = match until_overdue(deadline, call).await {
         Some(Ok(reply)) => {

@@ -23,11 +23,11 @@ async fn deferred_command_is_accepted() {
     assert_eq!(response.header("stead-request-id"), Some("order/1"));
     assert_eq!(response.header("location"), Some("/requests/cart/a%2Fb/order%2F1"));
     assert_eq!(response.header("preference-applied"), Some("respond-async"));
-    assert!(service.command_calls()[0].0.is_deferred);
+    assert!(matches!(service.command_calls()[0].0.origin, stead_model::Origin::DeferringClient(_)));
 
     let head = "POST /entities/cart/a/checkout HTTP/1.1\r\nprefer: wait=10";
     assert_eq!(request(&server, head).await.status, 204);
-    assert!(!service.command_calls()[1].0.is_deferred);
+    assert!(matches!(service.command_calls()[1].0.origin, stead_model::Origin::Client(_)));
 }
 
 #[tokio::test]

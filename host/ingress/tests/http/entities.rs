@@ -25,7 +25,7 @@ async fn command_response_has_request_id_and_sequence_number() {
     let expected = ("cart/42".into(), "add-item".into(), r#"{"sku": "a"}"#.into());
     assert_eq!(service.commands(), [expected]);
     let (command, _) = &service.command_calls()[0];
-    assert!(!command.request_id.is_from_caller() && command.is_first_attempt);
+    assert!(!command.request_id.is_from_caller() && command.origin.is_first_attempt());
     let generated = command.request_id.to_string();
     assert_eq!(response.header("stead-request-id"), Some(generated.as_str()));
 }
@@ -44,7 +44,7 @@ async fn retried_command_response_is_marked_as_replayed() {
     assert_eq!(response.header("stead-request-id"), Some("order-7"));
     let (command, _) = &service.command_calls()[0];
     assert_eq!(command.request_id, RequestId::Caller("order-7".into()));
-    assert!(!command.is_first_attempt);
+    assert!(!command.origin.is_first_attempt());
 }
 
 #[tokio::test]

@@ -2,8 +2,8 @@
 
 use stead_model::{
     Cause, Command, EntityRequest, EntryId, Event, FormatLevel, Item, Lifecycle, Message,
-    MessageStream, Outcome, OutcomeItem, Query, Rejection, RejectionItem, RequestDigest, RequestId,
-    SequenceNumber, Timer,
+    MessageStream, Origin, Outcome, OutcomeItem, Query, Rejection, RejectionItem, RequestDigest,
+    RequestId, SequenceNumber, Timer,
 };
 
 use super::{
@@ -167,7 +167,7 @@ impl<G: Guests, C> Engine<G, C> {
         self.counters.messages += u64::from(matches!(command.request_id, RequestId::Message(_)));
         self.counters.timer_commands +=
             u64::from(matches!(command.request_id, RequestId::Timer(_)));
-        if command.is_deferred {
+        if let Origin::DeferringClient(_) = command.origin {
             let effects = vec![Message::deferred_effect(&command)];
             let accepted = Outcome { effects, ..Outcome::default() };
             let command = Command { request_id: command.request_id.deferred(), ..command };
@@ -256,8 +256,10 @@ impl<G: Guests, C> Engine<G, C> {
             Ok(items) => items,
             Err(fault) => return self.guest_failed(key, Some(caller), fault, cx),
         };
-        if let RequestId::Message(message) = &command.request_id {
-            self.record_completed_stream(message.stream, command.completed_before);
+        if let RequestId::Message(message) = &command.request_id
+            && let Some(order) = command.origin.order()
+        {
+            self.record_completed_stream(message.stream, order.completed_before);
         }
         let batch = self.batches.open_number();
         let Some(entity) = self.entities.get_mut(key) else { return };
@@ -268,7 +270,11 @@ impl<G: Guests, C> Engine<G, C> {
             version: entity.version,
             digest: RequestDigest::of(&command.name, &command.body),
             request_id: command.request_id,
-            cause: Cause { command: command.name, sender: command.sender, trace: command.trace },
+            cause: Cause {
+                command: command.name,
+                sender: command.origin.sender(),
+                trace: command.trace,
+            },
             reply_expires_at: cx.now.plus_ms(retention_ms),
             first_sequence: entity.last_sequence.next(),
             events,

@@ -1,8 +1,8 @@
 //! Recorded answers: finds the commands that the entity must not handle, because they are retries or come too late.
 
 use stead_model::{
-    Address, Command, EntityRequest, FormatLevel, Message, Rejection, RequestDigest, RequestId,
-    Sender, SequenceNumber,
+    Address, Command, EntityRequest, FormatLevel, Message, Origin, Rejection, RequestDigest,
+    RequestId, SequenceNumber,
 };
 
 use super::{Engine, EngineContext};
@@ -22,7 +22,7 @@ impl<G: Guests, C> Engine<G, C> {
         cx: &mut EngineContext<'_, G, S, C>,
     ) -> Option<RequestEnvelope<C>> {
         let EntityRequest::Command(command) = &envelope.request else { return Some(envelope) };
-        if command.is_first_attempt || self.config.has_bug(PlantedBug::RequestIdsIgnored) {
+        if command.origin.is_first_attempt() || self.config.has_bug(PlantedBug::RequestIdsIgnored) {
             return Some(envelope);
         }
         let (batch, response) = match self.find_answer(command, cx) {
@@ -46,10 +46,10 @@ impl<G: Guests, C> Engine<G, C> {
             !command.request_id.is_for_effect()
                 && matches!(self.recorded_answer(command, cx), Ok(Some(_)))
         };
-        !command.is_first_attempt
+        !command.origin.is_first_attempt()
             && self.level >= FormatLevel::DELETIONS
             && self.batches.has_unapplied_deletion(&command.address)
-            && (command.sender == Sender::Response || is_retry())
+            && (matches!(command.origin, Origin::Response(_)) || is_retry())
     }
 
     fn find_answer<S: StoreReader>(
@@ -60,7 +60,7 @@ impl<G: Guests, C> Engine<G, C> {
         let recorded = self.recorded_answer(command, cx)?;
         self.counters.duplicate_requests += u64::from(recorded.is_some());
         if recorded.is_none()
-            && command.sender == Sender::Response
+            && matches!(command.origin, Origin::Response(_))
             && let RequestId::Message(id) = &command.request_id
             && !self.config.has_bug(PlantedBug::LateResponsesHandled)
             && cx.store.is_deleted_after(&command.address, id.effect)?
@@ -81,7 +81,9 @@ impl<G: Guests, C> Engine<G, C> {
         let Command { address, name, body, request_id, .. } = command;
         let deferred_id = (!request_id.is_for_effect()).then(|| request_id.deferred());
         let (request_id, other_id) = match &deferred_id {
-            Some(deferred) if command.is_deferred => (deferred, Some(request_id)),
+            Some(deferred) if matches!(command.origin, Origin::DeferringClient(_)) => {
+                (deferred, Some(request_id))
+            }
             deferred => (request_id, deferred.as_ref()),
         };
         if other_id.map_or(Ok(false), |id| self.is_recorded(address, id, cx))? {
@@ -118,10 +120,9 @@ impl<G: Guests, C> Engine<G, C> {
         request: &EntityRequest,
         cx: &EngineContext<'_, G, S, C>,
     ) -> bool {
-        let EntityRequest::Command(Command { address, predecessor: Some(id), .. }) = request else {
-            return false;
-        };
-        let previous = RequestId::Message(**id);
+        let EntityRequest::Command(Command { address, origin, .. }) = request else { return false };
+        let Some(id) = origin.predecessor() else { return false };
+        let previous = RequestId::Message(*id);
         let is_accepted = |reply: &[u8]| matches!(Message::decode_result(reply), Some(Ok(_)));
         let was_accepted = match self.batches.recent(address, &previous) {
             Some(recent) => recent.reply.as_deref().is_ok_and(is_accepted),

@@ -103,7 +103,7 @@ fn consecutive_messages_are_sent_together() {
     (1..=4).for_each(|index| outbox.add(effect(index, "a", "b", None)));
     outbox.add(effect(5, "a", "b", Some("done")));
     let sent = commands(&mut outbox, NOW);
-    let previous = sent.iter().map(|command| command.predecessor.as_deref().copied());
+    let previous = sent.iter().map(|command| command.origin.predecessor().copied());
     assert!(previous.eq([None, Some(id(&sent[0])), Some(id(&sent[1])), Some(id(&sent[2]))]));
     outbox.finish(id(&sent[0]), 1, replied(), NOW);
     assert_eq!(outbox.take_unrecorded().len(), 2);
@@ -130,7 +130,7 @@ fn pipelines_take_no_slots_of_other_pairs() {
         outbox.add(effect(index as u64 + 1, "a", &(index / 40).to_string(), None));
     }
     let sent = commands(&mut outbox, NOW);
-    let first = sent.iter().filter(|command| command.predecessor.is_none());
+    let first = sent.iter().filter(|command| command.origin.predecessor().is_none());
     assert_eq!((first.count(), sent.len()), (SENDING_MAX, 2 * SENDING_MAX - 1));
 }
 
@@ -176,8 +176,8 @@ fn response_returns_to_the_sender_before_the_message_is_complete() {
     assert_eq!((response.address.to_string().as_str(), &*response.name), ("thing/a", "done"));
     assert!(id(&response).stream.is_response);
     assert_eq!(
-        [&message.sender, &response.sender],
-        [&Sender::Entity(address("a")), &Sender::Response]
+        [message.origin.sender(), response.origin.sender()],
+        [Sender::Entity(address("a")), Sender::Response]
     );
     assert_eq!(response.body, r#"{"from":"thing/b","command":"add","reply":7}"#);
     // A late result of the message itself.
@@ -199,7 +199,7 @@ fn only_an_entity_itself_sends_it_responses() {
         effect.effect.body = (body + &rest).into_bytes();
         outbox.add(effect);
     }
-    let senders = commands(&mut outbox, NOW).into_iter().map(|command| command.sender);
+    let senders = commands(&mut outbox, NOW).into_iter().map(|command| command.origin.sender());
     assert_eq!(senders.collect::<Vec<_>>(), [Sender::Response, Sender::Entity(address("a"))]);
 }
 
@@ -210,11 +210,14 @@ fn stream_is_completed_only_before_uncommitted_completions() {
         outbox.add(effect(index, "a", &index.to_string(), None));
     }
     let sent = commands(&mut outbox, NOW);
-    assert!(sent.iter().all(|command| command.completed_before == entry(3)));
+    assert!(
+        sent.iter()
+            .all(|command| command.origin.order().expect("a message").completed_before == entry(3))
+    );
     sent.iter().take(2).for_each(|command| outbox.finish(id(command), 0, replied(), NOW));
     let completed_before = |outbox: &mut Outbox, index: u64| {
         outbox.add(effect(index, "a", &index.to_string(), None));
-        commands(outbox, NOW)[0].completed_before.index.get()
+        commands(outbox, NOW)[0].origin.order().expect("a message").completed_before.index.get()
     };
     let completed = outbox.take_unrecorded();
     assert_eq!(completed_before(&mut outbox, 9), 3);

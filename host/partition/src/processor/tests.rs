@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use stead_model::{
-    Command, EntityRequest, EntryId, LogIndex, Query, RequestId, Sender, Term, TimestampMs,
+    Attempt, Command, EntityRequest, LogIndex, Origin, Query, RequestId, Term, TimestampMs,
 };
 
 use super::{AppendResult, Context, Inputs, PartitionProcessor};
@@ -47,13 +47,8 @@ fn command(caller: &'static str) -> Inputs<Code, &'static str> {
         name: "add".into(),
         body: Bytes::from_static(b"1"),
         request_id: RequestId::Caller(caller.into()),
-        is_first_attempt: false,
-        completed_before: EntryId::default(),
-        predecessor: None,
-        sender: Sender::Client,
+        origin: Origin::Client(Attempt::MaybeRepeated),
         trace: None,
-        is_deferred: false,
-        is_event: false,
         principal: None,
     };
     request(caller, EntityRequest::Command(command))

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, iter::Sum, sync::Arc};
 
 use stead_model::{
-    Address, Command, EntryId, RequestId, Sender, TimerFailure, TimerId, TimerPosition, TimestampMs,
+    Address, Command, Origin, RequestId, TimerFailure, TimerId, TimerPosition, TimestampMs,
 };
 
 use super::earliest;
@@ -271,13 +271,8 @@ fn command(timer: &DueTimer) -> Command {
         name: timer.command.clone(),
         body: timer.body.clone(),
         request_id: RequestId::Timer(Box::new(timer.id.clone())),
-        is_first_attempt: false,
-        completed_before: EntryId::default(),
-        predecessor: None,
-        sender: Sender::Timer(timer.id.name.clone()),
+        origin: Origin::Timer(timer.id.name.clone()),
         trace: timer.trace,
-        is_deferred: false,
-        is_event: false,
         principal: None,
     }
 }

@@ -4,8 +4,8 @@ use std::{collections::VecDeque, rc::Rc, sync::Arc};
 
 use bytes::Bytes;
 use stead_model::{
-    Address, Command, Description, EntityRequest, EntryId, Item, Manifest, Operation, Query,
-    RequestId, Sender, Term, TimestampMs, TypeVersion,
+    Address, Attempt, Command, Description, EntityRequest, Item, Manifest, Operation, Origin,
+    Query, RequestId, Term, TimestampMs, TypeVersion,
 };
 
 use super::{
@@ -64,13 +64,8 @@ pub fn command(request_id: RequestId, id: &str, name: &str, body: &str) -> Comma
         name: name.into(),
         body: Bytes::copy_from_slice(body.as_bytes()),
         request_id,
-        is_first_attempt: false,
-        completed_before: EntryId::default(),
-        predecessor: None,
-        sender: Sender::Client,
+        origin: Origin::Client(Attempt::MaybeRepeated),
         trace: None,
-        is_deferred: false,
-        is_event: false,
         principal: None,
     }
 }
@@ -227,7 +222,9 @@ impl Harness {
         name: &str,
         body: &str,
     ) -> Caller {
-        let command = Command { is_first_attempt, ..command(request_id, id, name, body) };
+        let attempt = if is_first_attempt { Attempt::First } else { Attempt::MaybeRepeated };
+        let command =
+            Command { origin: Origin::Client(attempt), ..command(request_id, id, name, body) };
         self.request(EntityRequest::Command(command))
     }
 

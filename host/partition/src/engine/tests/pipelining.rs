@@ -1,7 +1,8 @@
 //! Messages that name their predecessor.
 
 use stead_model::{
-    Command, EffectId, EntityRequest, EntryId, MessageId, MessageStream, PartitionId, RequestId,
+    Command, EffectId, EntityRequest, EntryId, MessageId, MessageOrder, MessageStream, Origin,
+    PartitionId, RequestId,
 };
 
 use super::harness::{Caller, Harness, command};
@@ -16,7 +17,9 @@ fn id(number: u32) -> MessageId {
 fn send(harness: &mut Harness, number: u32, name: &str) -> Caller {
     let message = command(RequestId::Message(id(number)), "a", name, "1");
     let predecessor = number.checked_sub(1).map(id).map(Box::new);
-    harness.request(EntityRequest::Command(Command { predecessor, ..message }))
+    let order = MessageOrder { predecessor, ..MessageOrder::default() };
+    let origin = Origin::Message(message.address.clone(), order);
+    harness.request(EntityRequest::Command(Command { origin, ..message }))
 }
 
 #[test]
