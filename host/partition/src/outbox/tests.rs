@@ -1,4 +1,4 @@
-use stead_model::Term;
+use stead_model::{Sender, Term};
 
 use super::*;
 use crate::{
