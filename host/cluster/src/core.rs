@@ -10,6 +10,7 @@ use stead_api::{
     NodeCounters, ProblemsBySubscription, TracedCommand, ViewError,
 };
 use stead_consensus::Consensus;
+use stead_delivery::{EffectDelivery, EventLeases};
 use stead_egress::{Egress, EgressOptions};
 use stead_model::{
     Address, Command, EffectId, EntityType, FormatLevel, NodeId, PartitionCount, Query,
@@ -22,10 +23,10 @@ use tokio::time::Instant;
 
 use crate::{
     backup::replica_reader::ReplicaReader,
-    consumer_groups::{client::ConsumerGroupClient, leases::EventLeases},
-    effect_delivery::EffectDelivery,
+    consumer_groups::client::ConsumerGroupClient,
     entity_server::EntityServer,
     membership::{liveness::LivenessTable, node_blocklist::NodeBlocklist},
+    message_router::Messages,
     metadata::{
         fold::MetadataFold,
         format_level::{ClusterLevel, UnsupportedLevel},
@@ -334,14 +335,13 @@ impl<G: ActorGuests> Core<G> {
         ];
         let partitions = &self.server.entities.partitions;
         tasks.extend(partitions.take_deliveries().map(|deliveries| {
-            let sender = EffectDelivery {
-                router: self.router.clone(),
-                types: Arc::clone(&self.type_sync),
-                catalog: Arc::clone(&self.catalog),
-                egress: self.egress.clone(),
-                pause: Arc::clone(&self.server.pause),
-                leases: Arc::clone(&self.server.leases),
-            };
+            let sender = EffectDelivery::new(
+                Messages(self.router.clone(), Arc::clone(&self.type_sync)),
+                Arc::clone(&self.catalog),
+                self.egress.clone(),
+                Arc::clone(&self.server.pause),
+                Arc::clone(&self.server.leases),
+            );
             sender.run(deliveries, partitions.clone()).boxed()
         }));
         tasks

@@ -1,7 +1,6 @@
 //! The nodes' part of backup and restore. `stead-backup` has the other part.
 
 pub mod cut;
-pub mod delivery_pause;
 pub mod replica_reader;
 pub mod requests;
 pub mod restore;

@@ -4,4 +4,3 @@
 //! `leases` gives each event to one consumer. `client` lets consumers reach these events from any node.
 
 pub mod client;
-pub mod leases;

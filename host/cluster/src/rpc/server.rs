@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use stead_api::NodeCounters;
 use stead_consensus::{Consensus, GroupStatus};
+use stead_delivery::{DeliveryPause, EventLeases};
 use stead_model::{ComponentHash, NodeId, PartitionCount, PartitionId};
 use stead_node::{ActorGuests, TypeCatalog, run_blocking};
 use stead_telemetry::trace_state;
@@ -16,8 +17,7 @@ use super::{
     messages::{ComponentPart, Request, Response, decode_request, encode_response},
 };
 use crate::{
-    backup::{delivery_pause::DeliveryPause, replica_reader::ReplicaReader},
-    consumer_groups::leases::EventLeases,
+    backup::replica_reader::ReplicaReader,
     entity_server::EntityServer,
     membership::node_blocklist::NodeBlocklist,
     metadata::{

@@ -13,10 +13,7 @@ use stead_node::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
-use crate::{
-    backup::delivery_pause::DeliveryPause, consumer_groups::leases::EventLeases,
-    metadata::type_sync::TypeSync, router::Router,
-};
+use crate::{DeliveryPause, EventLeases, MessageRouter};
 
 /// How long the router tries to deliver a message. Then the sender's partition retries later.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,16 +23,26 @@ type SentResult = Result<Vec<u8>, SendError>;
 
 /// Sends requests to entities and to other services.
 #[derive(Clone)]
-pub(crate) struct EffectDelivery {
-    pub router: Router,
-    pub types: Arc<TypeSync>,
-    pub catalog: Arc<dyn TypeCatalog>,
-    pub egress: Egress,
-    pub pause: Arc<DeliveryPause>,
-    pub leases: Arc<EventLeases>,
+pub struct EffectDelivery<R> {
+    router: R,
+    catalog: Arc<dyn TypeCatalog>,
+    egress: Egress,
+    pause: Arc<DeliveryPause>,
+    leases: Arc<EventLeases>,
 }
 
-impl EffectDelivery {
+impl<R: MessageRouter> EffectDelivery<R> {
+    /// Connects the destinations. Nothing is sent before [`Self::run`].
+    pub fn new(
+        router: R,
+        catalog: Arc<dyn TypeCatalog>,
+        egress: Egress,
+        pause: Arc<DeliveryPause>,
+        leases: Arc<EventLeases>,
+    ) -> Self {
+        Self { router, catalog, egress, pause, leases }
+    }
+
     /// Sends each request, and gives the result to the sender's partition. The partitions limit how
     /// much they send at the same time.
     pub async fn run<G: ActorGuests>(
@@ -90,7 +97,7 @@ impl EffectDelivery {
     }
 
     fn check_type(&self, entity_type: &EntityType) -> Result<(), SendError> {
-        self.types.check_type(entity_type).map_err(|error| match error {
+        self.router.check_type(entity_type).map_err(|error| match error {
             CallError::UnknownType(_) => SendError::Receiver(error.to_string()),
             _ => SendError::Other(error.to_string()),
         })

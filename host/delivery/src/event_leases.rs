@@ -45,6 +45,7 @@ enum Update {
 }
 
 impl EventLeases {
+    /// Creates the leases of a node, with no offers.
     pub fn new(consensus: Consensus, catalog: Arc<dyn TypeCatalog>) -> Self {
         Self { consensus, catalog, groups: Mutex::default() }
     }
