@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::{
-    AddressError, CronExpression, EntryId, HttpRequest, Message, OutgoingRequest, PartitionId,
-    Timer, address::is_kebab_name, ids::parse_numbered_entry,
+    AddressError, EntryId, PartitionId, address::is_kebab_name, ids::parse_numbered_entry,
 };
 
 /// The longest name of a command, in bytes.
@@ -22,25 +21,6 @@ pub struct Effect {
     pub kind: String,
     /// The kind's parameters.
     pub body: Vec<u8>,
-}
-
-impl Effect {
-    /// The kinds that this host can carry out.
-    pub const KINDS: [&str; 4] = [Message::KIND, HttpRequest::KIND, Timer::SET, Timer::CANCEL];
-
-    /// Checks the body of an effect of a known kind.
-    ///
-    /// # Errors
-    /// What is wrong.
-    pub fn check(&self) -> Result<(), EffectError> {
-        match self.kind.as_str() {
-            Timer::SET => {
-                Timer::parse(&self.body)?.zoned_cron().map_or(Ok(()), CronExpression::check_zone)
-            }
-            Timer::CANCEL => Timer::parse_cancellation(&self.body).map(drop),
-            _ => OutgoingRequest::parse(self).map(drop),
-        }
-    }
 }
 
 /// Why the body of an effect is invalid.

@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{EntryId, LogIndex, Term, ids::parse_numbered_entry};
+use crate::{EntryId, LogIndex, SequenceNumber, Term, ids::parse_numbered_entry};
 
 /// Where to continue reading: after the first `number` events of a log entry. The default is the
 /// beginning.
@@ -24,6 +24,37 @@ impl FeedPosition {
         entry: EntryId { term: Term(u64::MAX), index: LogIndex(u64::MAX) },
         number: u32::MAX,
     };
+
+    /// Moves past the next outcome of the entry, and returns what the feed has for that outcome: its `events`
+    /// events from `first_sequence` on, and then a marked deletion.
+    ///
+    /// An event that is dropped or purged later keeps its slot, so that no position changes.
+    pub fn pass_outcome(
+        &mut self,
+        first_sequence: SequenceNumber,
+        events: u32,
+        is_marked: bool,
+    ) -> impl Iterator<Item = FeedSlot> + use<> {
+        let (before, slots) = (*self, events + u32::from(is_marked));
+        self.number += slots;
+        (0..slots).map(move |nth| {
+            let is_deletion = nth == events;
+            let sequence = first_sequence.get() + u64::from(nth) - u64::from(is_deletion);
+            let position = Self { number: before.number + nth + 1, ..before };
+            FeedSlot { position, sequence: SequenceNumber(sequence), is_deletion }
+        })
+    }
+}
+
+/// The place of an event or a deletion in the feed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FeedSlot {
+    /// Where to continue after it.
+    pub position: FeedPosition,
+    /// The event's number. A deletion repeats the entity's last one.
+    pub sequence: SequenceNumber,
+    /// Whether it is a [deletion](crate::Event::deletion).
+    pub is_deletion: bool,
 }
 
 impl fmt::Display for FeedPosition {
@@ -49,6 +80,18 @@ impl FromStr for FeedPosition {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn deletion_takes_a_slot_after_the_events_of_its_outcome() {
+        let mut position = FeedPosition::default();
+        let slots: Vec<_> = [(7, 2, true), (3, 0, false), (5, 0, true)]
+            .into_iter()
+            .flat_map(|(first, n, mark)| position.pass_outcome(SequenceNumber(first), n, mark))
+            .map(|slot| (slot.position.number, slot.sequence.get(), slot.is_deletion))
+            .collect();
+        assert_eq!(slots, [(1, 7, false), (2, 8, false), (3, 8, true), (4, 4, true)]);
+        assert_eq!(position.number, 4);
+    }
 
     #[test]
     fn position_is_parsed_as_written() {

@@ -15,6 +15,7 @@ mod cron;
 mod deployed_subscription;
 mod description;
 mod effect;
+mod effect_kinds;
 mod entry;
 mod event_names;
 mod event_queue;
@@ -56,7 +57,7 @@ pub use effect::{Effect, EffectError, EffectId, EffectIdError, MessageId, Messag
 pub use entry::{Cause, Entry, Item, OutcomeItem, RejectionItem, SnapshotItem};
 pub use event_names::EventNames;
 pub use event_queue::EventQueueId;
-pub use feed::{FeedPosition, FeedPositionError};
+pub use feed::{FeedPosition, FeedPositionError, FeedSlot};
 pub use format_level::FormatLevel;
 pub use http_request::HttpRequest;
 pub use identity::{ClusterId, NodeId};

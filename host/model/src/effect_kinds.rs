@@ -1,0 +1,22 @@
+//! The kinds of effects that guests can request.
+
+use crate::{CronExpression, Effect, EffectError, HttpRequest, Message, OutgoingRequest, Timer};
+
+impl Effect {
+    /// The kinds that this host can carry out.
+    pub const KINDS: [&str; 4] = [Message::KIND, HttpRequest::KIND, Timer::SET, Timer::CANCEL];
+
+    /// Checks the body of an effect of a known kind.
+    ///
+    /// # Errors
+    /// What is wrong.
+    pub fn check(&self) -> Result<(), EffectError> {
+        match self.kind.as_str() {
+            Timer::SET => {
+                Timer::parse(&self.body)?.zoned_cron().map_or(Ok(()), CronExpression::check_zone)
+            }
+            Timer::CANCEL => Timer::parse_cancellation(&self.body).map(drop),
+            _ => OutgoingRequest::parse(self).map(drop),
+        }
+    }
+}
