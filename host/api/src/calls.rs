@@ -1,9 +1,39 @@
 //! Calls to entities: requests, replies and errors.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, net::SocketAddr, time::Instant};
 
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use stead_model::{EntityType, NodeId, Rejection, RequestId, SequenceNumber};
+use stead_model::{
+    Address, Command, EntityType, NodeId, Query, Rejection, RequestId, SequenceNumber,
+};
+
+/// Calls entities, on the nodes that lead them.
+pub trait CallService {
+    /// Sends a command to its entity and returns the reply once the outcome is
+    /// committed. Responds within the deadline.
+    fn command(
+        &self,
+        command: Command,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<CommandReply, CallError>>;
+
+    /// Sends a query to its entity. Responds within the deadline.
+    fn query(&self, query: Query, deadline: Instant) -> BoxFuture<'_, Result<Vec<u8>, CallError>>;
+
+    /// Returns the ingress address of the node that leads an entity, if that is another node. A
+    /// loopback address is valid only for clients on this machine.
+    fn other_leader(&self, address: &Address) -> Option<SocketAddr>;
+
+    /// Returns what became of a deferred command. Waits for its result, for `wait_ms` at most. `None` if no
+    /// such command was accepted, or its result isn't kept any more.
+    fn deferred_command(
+        &self,
+        address: Address,
+        request_id: RequestId,
+        wait_ms: u64,
+    ) -> BoxFuture<'_, Result<Option<DeferredCommand>, CallError>>;
+}
 
 /// The reply to a command whose outcome is committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,8 +2,43 @@
 
 use std::collections::BTreeSet;
 
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use stead_model::NodeId;
+
+use crate::{BackupRequest, BackupResponse, CallError};
+
+/// Changes the cluster's membership, and reads its data for backups.
+pub trait ClusterService {
+    /// Creates a cluster of this node and the other new nodes, unless this node is in a cluster or finds one.
+    fn create_cluster(&self) -> BoxFuture<'_, Result<CreatedCluster, ClusterChangeError>>;
+
+    /// Starts to drain a node: its leaderships and then its replicas move to other
+    /// nodes. Without `force`, this is refused if too few nodes would remain for the
+    /// target number of replicas.
+    fn drain(
+        &self,
+        node: NodeId,
+        force: bool,
+    ) -> BoxFuture<'_, Result<DrainResponse, ClusterChangeError>>;
+
+    /// Cancels the drain of a node.
+    fn undrain(&self, node: NodeId) -> BoxFuture<'_, Result<DrainResponse, ClusterChangeError>>;
+
+    /// Removes nodes that are lost for good, and restores the quorum of partitions that
+    /// lost it with them. Without `accept_data_loss`, only reports what would happen.
+    fn recover_quorum(
+        &self,
+        request: QuorumRecoveryRequest,
+    ) -> BoxFuture<'_, Result<QuorumRecoveryReport, ClusterChangeError>>;
+
+    /// Blocks all traffic between this node and `nodes`, and no others, to simulate a
+    /// network fault. Refused unless the node was started with fault injection.
+    fn set_blocked_nodes(&self, nodes: BTreeSet<NodeId>) -> Result<(), ClusterChangeError>;
+
+    /// Reads data for a backup.
+    fn backup(&self, request: BackupRequest) -> BoxFuture<'_, Result<BackupResponse, CallError>>;
+}
 
 /// Why a change to the cluster was not made. Each variant has the reason, a sentence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

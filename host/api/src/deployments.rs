@@ -1,10 +1,57 @@
 //! Deployed types, their versions and components.
 
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use stead_model::{
-    ComponentHash, DeployedSubscription, Description, EntityType, Manifest, SubscriptionControls,
-    SubscriptionId, TimestampMs, TypeVersion, topic,
+    ComponentHash, DeployedSubscription, Description, EntityType, EventNames, Manifest,
+    SubscriptionControls, SubscriptionId, TimestampMs, TypeVersion, topic,
 };
+
+use crate::CallError;
+
+/// Deploys types, and knows the deployed ones.
+pub trait TypeService {
+    /// Returns the deployed types. The list is replaced as a whole, so `Arc::ptr_eq`
+    /// detects a change.
+    fn types(&self) -> Arc<Vec<Arc<DeployedType>>>;
+
+    /// Checks that this node has loaded all deployed types from the cluster's metadata.
+    /// Only then is a type that [`Self::types`] lacks certainly not deployed. Call this
+    /// before `types`, not after.
+    ///
+    /// # Errors
+    /// [`CallError::Unavailable`] while the node is still loading them.
+    fn check_types_synced(&self) -> Result<(), CallError>;
+
+    /// Returns all versions of a type.
+    fn versions(&self, entity_type: &EntityType) -> Result<Vec<VersionInfo>, DeployError>;
+
+    /// Returns the names of a type's events, as far as this node knows them.
+    fn event_names(&self, entity_type: &EntityType) -> Arc<EventNames>;
+
+    /// Validates, compiles and stores a component, and returns its description.
+    fn upload(&self, component: bytes::Bytes) -> BoxFuture<'_, Result<ComponentInfo, DeployError>>;
+
+    /// Deploys an uploaded component as a new version of a type. If the component is
+    /// the current one, only the manifest changes.
+    fn deploy(
+        &self,
+        component: ComponentHash,
+        manifest: Manifest,
+    ) -> BoxFuture<'_, Result<Arc<DeployedType>, DeployError>>;
+
+    /// Makes an earlier version of a type the current one.
+    fn rollback(
+        &self,
+        entity_type: EntityType,
+        version: TypeVersion,
+    ) -> BoxFuture<'_, Result<Arc<DeployedType>, DeployError>>;
+
+    /// Stops serving a type. Its entities' journals are kept.
+    fn undeploy(&self, entity_type: EntityType) -> BoxFuture<'_, Result<(), DeployError>>;
+}
 
 /// The current deployment of a type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,10 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use stead_model::{Address, EntityType, FeedPosition, PartitionId};
 
-use crate::StoredEvent;
+use crate::{CallError, StoredEvent};
+
+/// Reads the feeds of partitions.
+pub trait FeedService {
+    /// Returns events of a partition in the order of its log. `None` if the position was lost with a
+    /// quorum, so that the reader has to start again.
+    fn feed(&self, query: FeedQuery) -> BoxFuture<'_, Result<Option<FeedPage>, CallError>>;
+}
 
 /// Selects a part of a feed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

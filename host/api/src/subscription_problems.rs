@@ -5,21 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use stead_model::{SubscriptionId, TimestampMs};
 
-use crate::SubscriptionStatus;
-
 /// The problems of subscriptions that one node or several nodes have seen, each with its subscription and partition.
 pub type ProblemsBySubscription = BTreeMap<(SubscriptionId, u16), SubscriptionProblems>;
-
-/// A subscription in one partition, as the admin API shows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SubscriptionReport {
-    /// How far the subscription has read.
-    #[serde(flatten)]
-    pub status: SubscriptionStatus,
-    /// What went wrong.
-    #[serde(flatten)]
-    pub problems: SubscriptionProblems,
-}
 
 /// What went wrong with a subscription. Each node counts in memory, from its start on.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,21 +28,6 @@ pub struct ProblemCount {
     pub last_at: Option<TimestampMs>,
     /// The error of the last one.
     pub last_error: Option<String>,
-}
-
-impl SubscriptionReport {
-    /// Gives each status its problems.
-    #[must_use]
-    pub fn join(
-        statuses: Vec<SubscriptionStatus>,
-        mut problems: ProblemsBySubscription,
-    ) -> Vec<Self> {
-        let report = |status: SubscriptionStatus| {
-            let key = (status.subscription.as_str().into(), status.partition);
-            Self { problems: problems.remove(&key).unwrap_or_default(), status }
-        };
-        statuses.into_iter().map(report).collect()
-    }
 }
 
 impl SubscriptionProblems {

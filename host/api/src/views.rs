@@ -1,9 +1,44 @@
 //! Views: tables that follow the events of entities.
 
 use bytes::Bytes;
-use futures::stream::BoxStream;
+use futures::{future::BoxFuture, stream::BoxStream};
 use serde::{Deserialize, Serialize};
-use stead_model::{SequenceNumber, ViewName};
+use stead_model::{Address, EntityType, SequenceNumber, ViewName};
+
+/// Deploys views, and queries this node's copies.
+pub trait ViewService {
+    /// Deploys a view: `sql` is the content of its file. Returns the view's version once it is stored. Each
+    /// node then builds it, and replaces an earlier version when the new one has read all events.
+    fn deploy_view(
+        &self,
+        name: ViewName,
+        sql: String,
+    ) -> BoxFuture<'_, Result<SequenceNumber, ViewError>>;
+
+    /// Deletes a view.
+    fn delete_view(&self, name: ViewName) -> BoxFuture<'_, Result<(), ViewError>>;
+
+    /// Returns the status of the views on this node, by name.
+    fn views(&self) -> Vec<ViewStatus>;
+
+    /// Returns how many entities this node's copy of a view ignores.
+    fn ignored_entities(&self, name: &ViewName) -> u64;
+
+    /// Returns the types whose events a view has, or will have in its next version.
+    fn view_sources(&self, name: &ViewName) -> Result<Vec<EntityType>, ViewError>;
+
+    /// Queries this node's copy of a view. Returns the rows as a JSON array of objects. They include all events
+    /// that the entities in `after` have now.
+    fn query_view(
+        &self,
+        name: ViewName,
+        query: ViewQuery,
+        after: Vec<Address>,
+    ) -> BoxFuture<'_, Result<Vec<u8>, ViewError>>;
+
+    /// Follows a query of this node's copy of a view.
+    fn follow_view(&self, query: LiveQuery) -> BoxFuture<'_, Result<LiveRows, ViewError>>;
+}
 
 /// A node's copy of a view.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use stead_api::Service as _;
+use stead_api::StatusService as _;
 use stead_bootstrap::{Seed, SeedResolver, Settings as BootstrapSettings};
 use stead_consensus::ClusterMode;
 use stead_egress::EgressOptions;
@@ -102,7 +102,7 @@ impl Cluster {
     /// Opens a node. Blocks meanwhile.
     ///
     /// Without options for a cluster, the node is ready when this returns. Otherwise it joins or
-    /// creates a cluster afterwards; [`Service::node_status`](stead_api::Service::node_status)
+    /// creates a cluster afterwards; [`node_status`](stead_api::StatusService::node_status)
     /// reports when it is ready. The node supports no format level above `level_max`.
     ///
     /// # Errors

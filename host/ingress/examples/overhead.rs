@@ -8,8 +8,11 @@
 //! cargo run --release -p stead-ingress --example overhead [CONNECTIONS] [SECONDS]
 //! ```
 
+#[allow(dead_code, clippy::unwrap_used, reason = "the fake of the tests")]
+#[path = "../tests/http/support/fake_service.rs"]
+mod fake_service;
+
 use std::{
-    collections::BTreeMap,
     net::SocketAddr,
     sync::{
         Arc,
@@ -18,17 +21,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::future::BoxFuture;
-use stead_api::{
-    CallError, CommandReply, ComponentInfo, DeadLetter, DeferredCommand, DeployError, DeployedType,
-    EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedPage, FeedQuery, NodeCounters,
-    NodeStatus, Service, SubscriptionStatus, TracedCommand, VersionInfo,
-};
+use fake_service::FakeService;
 use stead_ingress::{IngressOptions, listen, serve_ingress};
-use stead_model::{
-    Address, Command, ComponentHash, Description, EffectId, EntityId, EntityType, Manifest,
-    Operation, Query, RequestId, SequenceNumber, SubscriptionId, TimestampMs, TraceId, TypeVersion,
-};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -84,7 +78,12 @@ fn start_bare() -> SocketAddr {
 fn start_ingress() -> SocketAddr {
     let listener = listen(([127, 0, 0, 1], 0).into()).expect("a port");
     let address = listener.local_addr().expect("an address");
-    let service = EchoService(Arc::new(vec![Arc::new(cart())]));
+    let service = FakeService::keeping_commands(false);
+    service.on_command(async |command| {
+        // A real service waits for its disk.
+        tokio::task::yield_now().await;
+        Ok(fake_service::echo(command))
+    });
     tokio::spawn(serve_ingress(
         listener,
         std::future::ready(service),
@@ -175,190 +174,4 @@ fn cpu_time() -> Duration {
         after_name.split_whitespace().map(|field| field.parse().unwrap_or(0)).collect();
     let ticks: u64 = fields.get(11..13).unwrap_or_default().iter().sum();
     Duration::from_millis(ticks * 10)
-}
-
-fn cart() -> DeployedType {
-    let operation = |name: &str| Operation {
-        name: name.into(),
-        summary: String::new(),
-        request_type: "application/json".into(),
-        request_schema: None,
-        reply_type: "application/json".into(),
-        reply_schema: None,
-    };
-    DeployedType {
-        manifest: Manifest::new(EntityType::new("cart").expect("a type")),
-        version: TypeVersion(1),
-        component: ComponentHash([0; 32]),
-        subscription_controls: Default::default(),
-        component_bytes: 0,
-        deployed_at: TimestampMs(0),
-        description: Description {
-            commands: ["add-item", "checkout"].map(operation).into(),
-            ..Description::default()
-        },
-    }
-}
-
-/// A service that replies to a command with its argument. It yields once, because a real service
-/// waits for its disk.
-#[derive(Clone)]
-struct EchoService(Arc<Vec<Arc<DeployedType>>>);
-
-impl Service for EchoService {
-    fn command(
-        &self,
-        command: Command,
-        _: Instant,
-    ) -> BoxFuture<'_, Result<CommandReply, CallError>> {
-        Box::pin(async move {
-            tokio::task::yield_now().await;
-            let (request, body) = (command.request_id, command.body.to_vec());
-            let sequence = SequenceNumber(1_234_567);
-            Ok(CommandReply { body, sequence, request, replayed: false })
-        })
-    }
-
-    fn other_leader(&self, _: &Address) -> Option<SocketAddr> {
-        None
-    }
-
-    fn types(&self) -> Arc<Vec<Arc<DeployedType>>> {
-        Arc::clone(&self.0)
-    }
-
-    fn query(&self, _: Query, _: Instant) -> BoxFuture<'_, Result<Vec<u8>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn versions(&self, _: &EntityType) -> Result<Vec<VersionInfo>, DeployError> {
-        unimplemented!("only commands are measured")
-    }
-
-    fn upload(&self, _: bytes::Bytes) -> BoxFuture<'_, Result<ComponentInfo, DeployError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn deploy(
-        &self,
-        _: ComponentHash,
-        _: Manifest,
-    ) -> BoxFuture<'_, Result<Arc<DeployedType>, DeployError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn rollback(
-        &self,
-        _: EntityType,
-        _: TypeVersion,
-    ) -> BoxFuture<'_, Result<Arc<DeployedType>, DeployError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn undeploy(&self, _: EntityType) -> BoxFuture<'_, Result<(), DeployError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn events(
-        &self,
-        _: Address,
-        _: std::ops::RangeInclusive<u64>,
-        _: usize,
-    ) -> BoxFuture<'_, Result<EventPage, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn wait_for_events(&self, _: Address, _: SequenceNumber) -> BoxFuture<'_, ()> {
-        Box::pin(async move { std::future::pending().await })
-    }
-
-    fn deferred_command(
-        &self,
-        _: Address,
-        _: RequestId,
-        _: u64,
-    ) -> BoxFuture<'_, Result<Option<DeferredCommand>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn feed(&self, _: FeedQuery) -> BoxFuture<'_, Result<Option<FeedPage>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn trace(
-        &self,
-        _: Vec<TraceId>,
-        _: usize,
-    ) -> BoxFuture<'_, Result<Vec<TracedCommand>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn snapshot(&self, _: Address) -> BoxFuture<'_, Result<Option<EntitySnapshot>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn take_snapshot(&self, _: Address) -> BoxFuture<'_, Result<EntitySnapshot, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn discard_snapshot(&self, _: Address) -> BoxFuture<'_, Result<bool, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn timer_failures(
-        &self,
-        _: Address,
-    ) -> BoxFuture<'_, Result<Vec<stead_model::TimerFailure>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn timers(&self, _: Address) -> BoxFuture<'_, Result<Vec<EntityTimer>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn cancel_timer(&self, _: Address, _: String) -> BoxFuture<'_, Result<bool, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn dead_letters(
-        &self,
-        _: Option<SubscriptionId>,
-        _: usize,
-    ) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn resolve_dead_letter(
-        &self,
-        _: Address,
-        _: EffectId,
-        _: bool,
-    ) -> BoxFuture<'_, Result<bool, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn entity_status(&self, _: Address) -> BoxFuture<'_, Result<EntityStatus, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn entities(
-        &self,
-        _: EntityType,
-        _: Option<EntityId>,
-        _: usize,
-    ) -> BoxFuture<'_, Result<Vec<EntityId>, CallError>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
-
-    fn node_status(&self) -> NodeStatus {
-        unimplemented!("only commands are measured")
-    }
-
-    fn counters(&self) -> BoxFuture<'_, BTreeMap<String, Option<NodeCounters>>> {
-        Box::pin(async move { unimplemented!("only commands are measured") })
-    }
 }

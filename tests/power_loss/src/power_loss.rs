@@ -13,7 +13,7 @@ use std::{
 };
 
 use serde_json::json;
-use stead_api::{CallError, Service};
+use stead_api::{CallError, CallService, EntityService, TypeService};
 use stead_cluster::{Cluster, ClusterThreads, EgressOptions, ViewOptions};
 use stead_guest_builder::guest;
 use stead_journal::disk::sim::{SimDisk, UnsyncedWrites};

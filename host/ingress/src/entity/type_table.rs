@@ -11,7 +11,7 @@ use stead_api::DeployedType;
 
 use super::{custom_routes::CustomRoutes, type_entry::TypeEntry};
 
-/// The deployed types, as [`Service::types`](stead_api::Service::types) returns them.
+/// The deployed types, as [`TypeService::types`](stead_api::TypeService::types) returns them.
 pub type Types = Arc<Vec<Arc<DeployedType>>>;
 
 /// The lookup table. It is immutable; a deployment replaces it.

@@ -104,7 +104,7 @@ async fn invalid_deployment_is_refused_with_reason() {
     put(&server, "basket", &large).await.problem(413, "body-too-large");
     let response = send(server.address, "PUT", "/types/basket", &[], b"{\"component\": ").await;
     assert_eq!(response.problem(400, "malformed-body")["line"], 1);
-    assert_eq!(stead_api::Service::types(&service).len(), 1, "nothing was deployed");
+    assert_eq!(stead_api::TypeService::types(&service).len(), 1, "nothing was deployed");
 }
 
 #[tokio::test]

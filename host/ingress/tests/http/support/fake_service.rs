@@ -1,7 +1,7 @@
-//! A fake [`Service`], whose replies are closures.
+//! A fake [`Service`](stead_api::Service), whose replies are closures.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     ops::RangeInclusive,
     sync::{Arc, Mutex, RwLock},
@@ -10,15 +10,19 @@ use std::{
 
 use futures::{StreamExt, future::BoxFuture, stream};
 use stead_api::{
-    CallError, CommandReply, ComponentInfo, DeadLetter, DeferredCommand, DeployError, DeployedType,
-    EntitySnapshot, EntityStatus, EntityTimer, EventPage, FeedEvent, FeedPage, FeedQuery,
-    LiveQuery, LiveRows, NodeCounters, NodeStatus, Service, StoredEvent, SubscriptionStatus,
-    TracedCommand, VersionInfo, ViewError, ViewQuery,
+    Acknowledgement, BackupRequest, BackupResponse, CallError, CallService, ClusterChangeError,
+    ClusterService, ClusterStatus, CommandReply, ComponentInfo, CreatedCluster, DeadLetter,
+    DeferredCommand, DeployError, DeployedType, DrainResponse, EntityService, EntitySnapshot,
+    EntityStatus, EntityTimer, EventPage, FeedEvent, FeedPage, FeedQuery, FeedService, LeasedEvent,
+    LiveQuery, LiveRows, NodeCounters, NodeStatus, ProblemsBySubscription, QuorumRecoveryReport,
+    QuorumRecoveryRequest, StatusService, StoredEvent, SubscriptionService, SubscriptionStatus,
+    TracedCommand, TypeService, VersionInfo, ViewError, ViewQuery, ViewService, ViewStatus,
 };
 use stead_model::{
     Address, Command, ComponentHash, Description, EffectId, EntityId, EntityType, EntryId,
-    EventKind, FeedPosition, LogIndex, Manifest, Operation, Query, Rejection, RequestId,
-    SequenceNumber, SubscriptionId, Term, TimestampMs, TraceId, TypeVersion, ViewName,
+    EventKind, EventNames, FeedPosition, LogIndex, Manifest, NodeId, Operation, Query, Rejection,
+    RequestId, SequenceNumber, SubscriptionChange, SubscriptionId, Term, TimerFailure, TimestampMs,
+    TraceId, TypeVersion, ViewName,
 };
 use tokio::sync::watch;
 
@@ -34,6 +38,7 @@ struct Inner {
     types: RwLock<Arc<Vec<Arc<DeployedType>>>>,
     on_command: RwLock<Arc<OnCommand>>,
     on_query: RwLock<Arc<OnQuery>>,
+    keeps_commands: bool,
     commands: Mutex<Vec<(Command, Instant)>>,
     queries: Mutex<Vec<Query>>,
     events: watch::Sender<BTreeMap<String, Vec<StoredEvent>>>,
@@ -53,7 +58,13 @@ impl FakeService {
 
     /// A service with the type `cart`.
     pub fn new() -> Self {
+        Self::keeping_commands(true)
+    }
+
+    /// A benchmark sends too many commands to keep.
+    pub fn keeping_commands(keeps_commands: bool) -> Self {
         Self(Arc::new(Inner {
+            keeps_commands,
             types: RwLock::new(Arc::new(vec![cart()])),
             on_command: RwLock::new(Arc::new(|call| Box::pin(async { Ok(echo(call)) }))),
             on_query: RwLock::new(Arc::new(|call| Box::pin(async move { Ok(call.body.to_vec()) }))),
@@ -239,14 +250,16 @@ fn event_kind(name: &str, content_type: &str) -> EventKind {
     }
 }
 
-impl Service for FakeService {
+impl CallService for FakeService {
     fn command(
         &self,
         command: Command,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<CommandReply, CallError>> {
         Box::pin(async move {
-            self.0.commands.lock().unwrap().push((command.clone(), deadline));
+            if self.0.keeps_commands {
+                self.0.commands.lock().unwrap().push((command.clone(), deadline));
+            }
             let handle = Arc::clone(&self.0.on_command.read().unwrap());
             handle(command).await
         })
@@ -264,6 +277,39 @@ impl Service for FakeService {
         *self.0.other_leader.lock().unwrap()
     }
 
+    /// `order-1` has a reply, `order-2` is rejected, and `order-3` is pending. So is `order-5`, on a node that
+    /// stops and doesn't wait.
+    fn deferred_command(
+        &self,
+        _: Address,
+        request_id: RequestId,
+        wait_ms: u64,
+    ) -> BoxFuture<'_, Result<Option<DeferredCommand>, CallError>> {
+        Box::pin(async move {
+            let rejection = Rejection {
+                status: 409,
+                code: "sold-out".into(),
+                message: "It is sold out.".into(),
+                details: None,
+            };
+            Ok(match request_id.to_string().as_str() {
+                "order-1" => Some(DeferredCommand::Finished(Ok(b"7".to_vec()))),
+                "order-2" => Some(DeferredCommand::Finished(Err(rejection))),
+                "order-3" => {
+                    tokio::time::sleep(Duration::from_millis(wait_ms)).await;
+                    Some(DeferredCommand::Pending)
+                }
+                "order-5" => {
+                    *self.0.stopping_calls.lock().unwrap() += 1;
+                    Some(DeferredCommand::Pending)
+                }
+                _ => None,
+            })
+        })
+    }
+}
+
+impl TypeService for FakeService {
     fn types(&self) -> Arc<Vec<Arc<DeployedType>>> {
         Arc::clone(&self.0.types.read().unwrap())
     }
@@ -280,6 +326,10 @@ impl Service for FakeService {
             return Err(DeployError::UnknownType(entity_type.clone()));
         }
         Ok([1, 2].map(version).into())
+    }
+
+    fn event_names(&self, _: &EntityType) -> Arc<EventNames> {
+        Arc::new(EventNames::of_undeployed_type())
     }
 
     fn upload(&self, component: bytes::Bytes) -> BoxFuture<'_, Result<ComponentInfo, DeployError>> {
@@ -336,6 +386,46 @@ impl Service for FakeService {
             }
         })
     }
+}
+
+impl EntityService for FakeService {
+    fn entities(
+        &self,
+        _: EntityType,
+        after: Option<EntityId>,
+        count_max: usize,
+    ) -> BoxFuture<'_, Result<Vec<EntityId>, CallError>> {
+        Box::pin(async move {
+            let ids = (0..250).map(|n| EntityId::new(&format!("id {n:03}")).expect("an id"));
+            Ok(ids
+                .filter(|id| after.as_ref().is_none_or(|after| id > after))
+                .take(count_max)
+                .collect())
+        })
+    }
+
+    fn entity_status(&self, address: Address) -> BoxFuture<'_, Result<EntityStatus, CallError>> {
+        Box::pin(async move {
+            if address.entity_type.as_str() != "cart" {
+                return Err(CallError::UnknownType(address.entity_type));
+            }
+            Ok(EntityStatus {
+                address: address.to_string(),
+                partition: 9,
+                active: true,
+                last_sequence: SequenceNumber(3),
+                snapshot_sequence: None,
+                queued_requests: 0,
+                last_replay_events: None,
+                last_replay_us: None,
+                instance_memory_bytes: None,
+                quarantined: false,
+                circuit_open_ms: None,
+                replay_error: None,
+                replay_mismatch: None,
+            })
+        })
+    }
 
     fn events(
         &self,
@@ -373,37 +463,63 @@ impl Service for FakeService {
         })
     }
 
-    /// `order-1` has a reply, `order-2` is rejected, and `order-3` is pending. So is `order-5`, on a node that
-    /// stops and doesn't wait.
-    fn deferred_command(
+    fn trace(
         &self,
-        _: Address,
-        request_id: RequestId,
-        wait_ms: u64,
-    ) -> BoxFuture<'_, Result<Option<DeferredCommand>, CallError>> {
+        _: Vec<TraceId>,
+        _: usize,
+    ) -> BoxFuture<'_, Result<Vec<TracedCommand>, CallError>> {
+        Box::pin(async move { Ok(Vec::new()) })
+    }
+
+    fn snapshot(
+        &self,
+        address: Address,
+    ) -> BoxFuture<'_, Result<Option<EntitySnapshot>, CallError>> {
+        Box::pin(
+            async move { Ok(self.0.snapshots.lock().unwrap().get(&address.to_string()).cloned()) },
+        )
+    }
+
+    fn take_snapshot(&self, address: Address) -> BoxFuture<'_, Result<EntitySnapshot, CallError>> {
         Box::pin(async move {
-            let rejection = Rejection {
-                status: 409,
-                code: "sold-out".into(),
-                message: "It is sold out.".into(),
-                details: None,
-            };
-            Ok(match request_id.to_string().as_str() {
-                "order-1" => Some(DeferredCommand::Finished(Ok(b"7".to_vec()))),
-                "order-2" => Some(DeferredCommand::Finished(Err(rejection))),
-                "order-3" => {
-                    tokio::time::sleep(Duration::from_millis(wait_ms)).await;
-                    Some(DeferredCommand::Pending)
-                }
-                "order-5" => {
-                    *self.0.stopping_calls.lock().unwrap() += 1;
-                    Some(DeferredCommand::Pending)
-                }
-                _ => None,
-            })
+            self.put_snapshot(&address.to_string(), br#"{"taken":true}"#);
+            Ok(self.snapshot(address).await?.expect("it was just taken"))
         })
     }
 
+    fn discard_snapshot(&self, address: Address) -> BoxFuture<'_, Result<bool, CallError>> {
+        Box::pin(async move { Ok(self.snapshot(address).await?.is_some()) })
+    }
+
+    fn timers(&self, _: Address) -> BoxFuture<'_, Result<Vec<EntityTimer>, CallError>> {
+        Box::pin(async move {
+            let timer = EntityTimer {
+                name: "remind".into(),
+                due: TimestampMs(5),
+                every_ms: None,
+                cron: None,
+                command: "add".into(),
+            };
+            Ok(vec![timer])
+        })
+    }
+
+    fn timer_failures(&self, _: Address) -> BoxFuture<'_, Result<Vec<TimerFailure>, CallError>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    fn cancel_timer(
+        &self,
+        address: Address,
+        name: String,
+    ) -> BoxFuture<'_, Result<bool, CallError>> {
+        Box::pin(
+            async move { Ok(self.timers(address).await?.iter().any(|timer| timer.name == name)) },
+        )
+    }
+}
+
+impl FeedService for FakeService {
     /// The events of `cart/1`, as if each had a log entry of its own. Entries of term 9 are lost.
     fn feed(&self, query: FeedQuery) -> BoxFuture<'_, Result<Option<FeedPage>, CallError>> {
         Box::pin(async move {
@@ -436,63 +552,25 @@ impl Service for FakeService {
             Ok(Some(page))
         })
     }
+}
 
-    fn trace(
-        &self,
-        _: Vec<TraceId>,
-        _: usize,
-    ) -> BoxFuture<'_, Result<Vec<TracedCommand>, CallError>> {
+impl SubscriptionService for FakeService {
+    fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
         Box::pin(async move { Ok(Vec::new()) })
     }
 
-    fn snapshot(
+    fn subscription_problems(&self) -> BoxFuture<'_, ProblemsBySubscription> {
+        Box::pin(async { ProblemsBySubscription::new() })
+    }
+
+    fn change_subscription(
         &self,
-        address: Address,
-    ) -> BoxFuture<'_, Result<Option<EntitySnapshot>, CallError>> {
-        Box::pin(
-            async move { Ok(self.0.snapshots.lock().unwrap().get(&address.to_string()).cloned()) },
-        )
-    }
-
-    fn discard_snapshot(&self, address: Address) -> BoxFuture<'_, Result<bool, CallError>> {
-        Box::pin(async move { Ok(self.snapshot(address).await?.is_some()) })
-    }
-
-    fn timer_failures(
-        &self,
-        _: Address,
-    ) -> BoxFuture<'_, Result<Vec<stead_model::TimerFailure>, CallError>> {
-        Box::pin(async { Ok(Vec::new()) })
-    }
-
-    fn take_snapshot(&self, address: Address) -> BoxFuture<'_, Result<EntitySnapshot, CallError>> {
-        Box::pin(async move {
-            self.put_snapshot(&address.to_string(), br#"{"taken":true}"#);
-            Ok(self.snapshot(address).await?.expect("it was just taken"))
-        })
-    }
-
-    fn timers(&self, _: Address) -> BoxFuture<'_, Result<Vec<EntityTimer>, CallError>> {
-        Box::pin(async move {
-            let timer = EntityTimer {
-                name: "remind".into(),
-                due: TimestampMs(5),
-                every_ms: None,
-                cron: None,
-                command: "add".into(),
-            };
-            Ok(vec![timer])
-        })
-    }
-
-    fn cancel_timer(
-        &self,
-        address: Address,
+        entity_type: EntityType,
         name: String,
-    ) -> BoxFuture<'_, Result<bool, CallError>> {
-        Box::pin(
-            async move { Ok(self.timers(address).await?.iter().any(|timer| timer.name == name)) },
-        )
+        change: SubscriptionChange,
+    ) -> BoxFuture<'_, Result<(), DeployError>> {
+        let (id, _) = (SubscriptionId::new(&entity_type, &name), change);
+        Box::pin(async { Err(DeployError::UnknownSubscription(id)) })
     }
 
     fn dead_letters(
@@ -500,10 +578,6 @@ impl Service for FakeService {
         _: Option<SubscriptionId>,
         _: usize,
     ) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
-        Box::pin(async move { Ok(Vec::new()) })
-    }
-
-    fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
         Box::pin(async move { Ok(Vec::new()) })
     }
 
@@ -516,6 +590,24 @@ impl Service for FakeService {
         Box::pin(async move { Ok(true) })
     }
 
+    fn lease_events(
+        &self,
+        _: SubscriptionId,
+        _: usize,
+    ) -> BoxFuture<'_, Result<Vec<LeasedEvent>, CallError>> {
+        Box::pin(async { Err(CallError::unavailable("this node has no consumer groups")) })
+    }
+
+    fn acknowledge(
+        &self,
+        _: SubscriptionId,
+        _: Vec<Acknowledgement>,
+    ) -> BoxFuture<'_, Result<u64, CallError>> {
+        Box::pin(async { Err(CallError::unavailable("this node has no consumer groups")) })
+    }
+}
+
+impl ViewService for FakeService {
     /// The file `bad` is refused.
     fn deploy_view(
         &self,
@@ -528,6 +620,22 @@ impl Service for FakeService {
                 _ => Ok(SequenceNumber(3)),
             }
         })
+    }
+
+    fn delete_view(&self, name: ViewName) -> BoxFuture<'_, Result<(), ViewError>> {
+        Box::pin(async move { Err(ViewError::UnknownView { name, known: Vec::new() }) })
+    }
+
+    fn views(&self) -> Vec<ViewStatus> {
+        Vec::new()
+    }
+
+    fn ignored_entities(&self, _: &ViewName) -> u64 {
+        0
+    }
+
+    fn view_sources(&self, _: &ViewName) -> Result<Vec<EntityType>, ViewError> {
+        Ok(Vec::new())
     }
 
     /// The view `orders` returns the query itself as a text, and the view `after` returns the entities in `after`.
@@ -562,45 +670,9 @@ impl Service for FakeService {
             }
         })
     }
+}
 
-    fn entity_status(&self, address: Address) -> BoxFuture<'_, Result<EntityStatus, CallError>> {
-        Box::pin(async move {
-            if address.entity_type.as_str() != "cart" {
-                return Err(CallError::UnknownType(address.entity_type));
-            }
-            Ok(EntityStatus {
-                address: address.to_string(),
-                partition: 9,
-                active: true,
-                last_sequence: SequenceNumber(3),
-                snapshot_sequence: None,
-                queued_requests: 0,
-                last_replay_events: None,
-                last_replay_us: None,
-                instance_memory_bytes: None,
-                quarantined: false,
-                circuit_open_ms: None,
-                replay_error: None,
-                replay_mismatch: None,
-            })
-        })
-    }
-
-    fn entities(
-        &self,
-        _: EntityType,
-        after: Option<EntityId>,
-        count_max: usize,
-    ) -> BoxFuture<'_, Result<Vec<EntityId>, CallError>> {
-        Box::pin(async move {
-            let ids = (0..250).map(|n| EntityId::new(&format!("id {n:03}")).expect("an id"));
-            Ok(ids
-                .filter(|id| after.as_ref().is_none_or(|after| id > after))
-                .take(count_max)
-                .collect())
-        })
-    }
-
+impl StatusService for FakeService {
     fn node_status(&self) -> NodeStatus {
         let ready = *self.0.ready.lock().unwrap();
         NodeStatus {
@@ -638,6 +710,47 @@ impl Service for FakeService {
             let counters = NodeCounters { log_entries: 2, ..NodeCounters::default() };
             BTreeMap::from([(self.node_status().node, Some(counters))])
         })
+    }
+
+    fn cluster_status(&self) -> BoxFuture<'_, ClusterStatus> {
+        Box::pin(async move { ClusterStatus::default() })
+    }
+
+    fn awaits_replicas(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { false })
+    }
+}
+
+impl ClusterService for FakeService {
+    fn create_cluster(&self) -> BoxFuture<'_, Result<CreatedCluster, ClusterChangeError>> {
+        Box::pin(async { Err(ClusterChangeError::not_clustered()) })
+    }
+
+    fn drain(
+        &self,
+        _: NodeId,
+        _: bool,
+    ) -> BoxFuture<'_, Result<DrainResponse, ClusterChangeError>> {
+        Box::pin(async move { Err(ClusterChangeError::not_clustered()) })
+    }
+
+    fn undrain(&self, _: NodeId) -> BoxFuture<'_, Result<DrainResponse, ClusterChangeError>> {
+        Box::pin(async move { Err(ClusterChangeError::not_clustered()) })
+    }
+
+    fn recover_quorum(
+        &self,
+        _: QuorumRecoveryRequest,
+    ) -> BoxFuture<'_, Result<QuorumRecoveryReport, ClusterChangeError>> {
+        Box::pin(async move { Err(ClusterChangeError::not_clustered()) })
+    }
+
+    fn set_blocked_nodes(&self, _: BTreeSet<NodeId>) -> Result<(), ClusterChangeError> {
+        Err(ClusterChangeError::not_clustered())
+    }
+
+    fn backup(&self, _: BackupRequest) -> BoxFuture<'_, Result<BackupResponse, CallError>> {
+        Box::pin(async { Err(CallError::unavailable("this node has no journal")) })
     }
 }
 

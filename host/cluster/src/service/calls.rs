@@ -1,0 +1,43 @@
+//! Implements [`CallService`] for a node.
+
+use std::{net::SocketAddr, time::Instant};
+
+use futures::future::BoxFuture;
+use stead_api::{CallError, CallService, CommandReply, DeferredCommand};
+use stead_model::{Address, Command, Query, RequestId};
+
+use crate::{
+    cluster::Cluster,
+    rpc::messages::{Request, expect_response},
+};
+
+impl CallService for Cluster {
+    fn command(
+        &self,
+        command: Command,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<CommandReply, CallError>> {
+        Box::pin(self.0.core.command(command, deadline.into()))
+    }
+
+    fn query(&self, query: Query, deadline: Instant) -> BoxFuture<'_, Result<Vec<u8>, CallError>> {
+        Box::pin(self.0.core.query(query, deadline.into()))
+    }
+
+    fn other_leader(&self, address: &Address) -> Option<SocketAddr> {
+        self.0.core.other_leader(address)
+    }
+
+    fn deferred_command(
+        &self,
+        address: Address,
+        request_id: RequestId,
+        wait_ms: u64,
+    ) -> BoxFuture<'_, Result<Option<DeferredCommand>, CallError>> {
+        Box::pin(async move {
+            let of = address.clone();
+            let request = Request::DeferredCommand { address, request_id, wait_ms };
+            self.0.core.read(&of, request, expect_response!(DeferredCommand)).await
+        })
+    }
+}
