@@ -2,13 +2,12 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
-use stead_api::{CallError, FeedPage, FeedQuery};
-use stead_model::{Address, EntityType, EventNames, FeedPosition, PartitionId};
+use stead_api::FeedPage;
+use stead_feed::{Feed, FollowedPage, PositionLost};
+use stead_model::{Backoff, PartitionId};
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch},
-    task::JoinSet,
-    time::Instant,
+    sync::watch,
+    time::{Instant, timeout_at},
 };
 
 use crate::{
@@ -17,38 +16,16 @@ use crate::{
     read_your_writes::AppliedPositions,
 };
 
-/// The most events that are read from a partition at once, if the view is far behind, and otherwise.
-const PAGE_EVENTS_MAX: u64 = 1_000;
-const SMALL_PAGE_EVENTS_MAX: u64 = 100;
 /// The most pages that one transaction applies.
 const TRANSACTION_PAGES_MAX: usize = 16;
-/// How long a partition may have no events until it is asked again.
-const WAIT_MS: u64 = 10_000;
-/// How long a transaction waits for pages of further partitions, and a reader for further events. Longer delays
-/// save processor time under load, and add to the lag.
+/// How long a transaction waits for pages of further partitions. A longer delay saves processor time under load, and adds
+/// to the lag.
 const TRANSACTION_DELAY: Duration = Duration::from_millis(1);
-const READ_DELAY: Duration = Duration::from_millis(5);
-/// The delay after an error. It doubles each time.
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The delays after errors of the storage.
+const RETRY: Backoff = Backoff::from_millis(50, 5_000);
 /// How long a view waits until its node has loaded a type, before that is a problem. Compiling may take this long.
 const VERSION_WAIT: Duration = Duration::from_secs(30);
 const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Reads the feeds of the cluster's partitions.
-pub trait FeedSource: Send + Sync + 'static {
-    /// All partitions.
-    fn partitions(&self) -> Vec<PartitionId>;
-
-    /// The partition of an entity.
-    fn partition_of(&self, entity: &Address) -> PartitionId;
-
-    /// The names of a type's events, as far as this node knows them.
-    fn event_names(&self, entity_type: &EntityType) -> Arc<EventNames>;
-
-    /// Returns events of a partition. `None` if the position was lost with a quorum.
-    fn feed(&self, query: FeedQuery) -> BoxFuture<'_, Result<Option<FeedPage>, CallError>>;
-}
 
 /// The state of a copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -65,22 +42,10 @@ pub struct Progress {
     pub problem: Option<String>,
 }
 
-/// What a partition's reader found.
-enum Read {
-    /// Events. A large page holds a permit until it is applied.
-    Page(FeedPage, Option<OwnedSemaphorePermit>),
-    /// Events that the view has applied were lost with a quorum.
-    PositionLost,
-}
-
 /// Reads the events of some types.
 pub struct FeedConsumer {
-    /// The feeds.
-    pub source: Arc<dyn FeedSource>,
-    /// The types of the entities.
-    pub types: BTreeSet<EntityType>,
-    /// Limits the large pages in memory, for all views of the node.
-    pub large_pages: Arc<Semaphore>,
+    /// The events of the types that the view handles.
+    pub feed: Feed,
     /// What the database has, for queries that wait.
     pub applied: watch::Sender<AppliedPositions>,
 }
@@ -93,57 +58,43 @@ impl FeedConsumer {
         mut database: BlockingHandle<ViewDatabase>,
         progress: &watch::Sender<Progress>,
     ) {
-        let partitions = self.source.partitions();
-        let (sender, mut reads) = mpsc::channel(1);
-        // The readers end with this function.
-        let mut readers = JoinSet::new();
-        for partition in &partitions {
-            let reader = FeedReader {
-                source: Arc::clone(&self.source),
-                partition: *partition,
-                types: self.types.clone(),
-                after: database.get().position(*partition),
-                large_pages: Arc::clone(&self.large_pages),
-            };
-            readers.spawn(reader.run(sender.clone()));
-        }
-        drop(sender);
+        let partitions = self.feed.source.partitions();
+        let cursor = partitions.iter().map(|id| (*id, database.get().position(*id))).collect();
+        let mut follower = self.feed.follow(cursor).expect("the partitions are those of the feed");
         report(&database.get(), progress, None);
         self.announce(&database.get(), &partitions);
         let mut behind: BTreeSet<PartitionId> = partitions.into_iter().collect();
-        while let Some(first) = reads.recv().await {
+        loop {
             let (mut pages, mut permits) = (Vec::new(), Vec::new());
-            let (mut next, end) = (Some(first), Instant::now() + TRANSACTION_DELAY);
-            while let Some((partition, read)) = next {
-                match read {
-                    Read::Page(page, permit) => {
-                        pages.push((partition, page));
-                        permits.push(permit);
-                    }
-                    Read::PositionLost => {
+            let mut next = Some(follower.next().await);
+            let end = Instant::now() + TRANSACTION_DELAY;
+            while let Some(read) = next {
+                let FollowedPage { partition, page, permit } = match read {
+                    Ok(read) => read,
+                    Err(PositionLost { partition, .. }) => {
                         let reason = "lost events that this view has applied";
                         return request_rebuild(
                             progress,
                             format!("partition {partition} {reason}"),
                         );
                     }
+                };
+                if page.is_last {
+                    behind.remove(&partition);
                 }
+                pages.push((partition, page));
+                permits.push(permit);
                 next = match pages.len() < TRANSACTION_PAGES_MAX {
-                    true => tokio::time::timeout_at(end, reads.recv()).await.ok().flatten(),
+                    true => timeout_at(end, follower.next()).await.ok(),
                     false => None,
                 };
-            }
-            for (partition, page) in &pages {
-                if page.is_last {
-                    behind.remove(partition);
-                }
             }
             let read: Vec<PartitionId> = pages.iter().map(|(partition, _)| *partition).collect();
             match apply(&mut database, pages, || self.event_names(), progress).await {
                 Ok(()) => {}
                 Err(End::Return) => return,
                 Err(End::Wait) => {
-                    drop((reads, readers, permits));
+                    drop((follower, permits));
                     return std::future::pending().await;
                 }
             }
@@ -164,7 +115,8 @@ impl FeedConsumer {
     }
 
     fn event_names(&self) -> NamesByType {
-        self.types.iter().map(|source| (source.clone(), self.source.event_names(source))).collect()
+        let Feed { source, types, .. } = &self.feed;
+        types.iter().map(|one| (one.clone(), source.event_names(one))).collect()
     }
 
     /// Lets queries see what was applied of these partitions.
@@ -191,7 +143,7 @@ async fn apply(
     progress: &watch::Sender<Progress>,
 ) -> Result<(), End> {
     let pages = Arc::new(pages);
-    let (mut from, mut delay, begin) = (0, RETRY_DELAY_MIN, Instant::now());
+    let (mut from, mut retry, begin) = (0, RETRY, Instant::now());
     loop {
         let (pages, names) = (Arc::clone(&pages), event_names());
         let work = database.run(move |database| database.apply(&pages, from, &names));
@@ -222,8 +174,7 @@ async fn apply(
             }
             Err(error @ DatabaseError::Storage(_)) => {
                 report(&database.get(), progress, Some(error.to_string()));
-                tokio::time::sleep(delay).await;
-                delay = (delay * 2).min(RETRY_DELAY_MAX);
+                tokio::time::sleep(retry.next_delay()).await;
             }
         }
     }
@@ -255,66 +206,4 @@ fn request_rebuild(progress: &watch::Sender<Progress>, reason: String) {
         progress.needs_rebuild = true;
         progress.problem = Some(reason);
     });
-}
-
-/// Reads the feed of one partition.
-struct FeedReader {
-    source: Arc<dyn FeedSource>,
-    partition: PartitionId,
-    types: BTreeSet<EntityType>,
-    after: FeedPosition,
-    large_pages: Arc<Semaphore>,
-}
-
-impl FeedReader {
-    /// Reads until nobody receives the pages. Waits while they are not received.
-    async fn run(mut self, pages: mpsc::Sender<(PartitionId, Read)>) {
-        let (mut is_current, mut is_far_behind, mut delay) = (false, false, RETRY_DELAY_MIN);
-        loop {
-            let permit = match is_far_behind {
-                true => Arc::clone(&self.large_pages).acquire_owned().await.ok(),
-                false => None,
-            };
-            let query = FeedQuery {
-                partition: self.partition,
-                after: self.after,
-                types: self.types.clone(),
-                count_max: if is_far_behind { PAGE_EVENTS_MAX } else { SMALL_PAGE_EVENTS_MAX },
-                bytes_max: u64::MAX,
-                wait_ms: if is_current { WAIT_MS } else { 0 },
-                needs_read_index: false,
-            };
-            let read = match self.source.feed(query).await {
-                Ok(Some(page)) => {
-                    // Not after the last page: a reader that waits for new events must not hold a permit.
-                    is_far_behind =
-                        !page.is_last && page.events.len() as u64 >= SMALL_PAGE_EVENTS_MAX;
-                    let is_known =
-                        is_current && page.events.is_empty() && page.position == self.after;
-                    (self.after, is_current, delay) =
-                        (page.position, page.is_last, RETRY_DELAY_MIN);
-                    if is_known {
-                        continue;
-                    }
-                    Read::Page(page, permit)
-                }
-                Ok(None) => Read::PositionLost,
-                Err(error) => {
-                    drop(permit);
-                    is_far_behind = false;
-                    tracing::debug!(partition = %self.partition, %error, "a view can't read a partition");
-                    tokio::time::sleep(delay).await;
-                    delay = (delay * 2).min(RETRY_DELAY_MAX);
-                    continue;
-                }
-            };
-            let is_end = matches!(read, Read::PositionLost);
-            if pages.send((self.partition, read)).await.is_err() || is_end {
-                return;
-            }
-            if is_current {
-                tokio::time::sleep(READ_DELAY).await;
-            }
-        }
-    }
 }

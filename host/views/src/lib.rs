@@ -34,10 +34,10 @@ mod transfer;
 mod views;
 
 pub use definition::check;
-pub use feed_consumer::FeedSource;
 pub use options::{QueryCommand, ViewOptions};
 pub use planted_bug::PlantedBug;
 pub use query_worker::query_worker_main;
 pub use rules::ViewRules;
+pub use stead_feed::FeedSource;
 pub use transfer::{CopyPart, CopyRequest, CopySource};
 pub use views::{DeployedView, DeployedViews, Views};

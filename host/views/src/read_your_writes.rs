@@ -2,24 +2,20 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
     time::Duration,
 };
 
 use futures::future::try_join_all;
-use stead_api::{FeedPage, FeedQuery, ViewError};
-use stead_model::{Address, EntityType, FeedPosition, PartitionId};
+use stead_api::{FeedPage, ViewError};
+use stead_feed::{Feed, FeedError};
+use stead_model::{Address, FeedPosition, PartitionId};
 use tokio::{
     sync::{Semaphore, watch},
     time::Instant,
 };
 
-use crate::feed_consumer::FeedSource;
-
 /// How long a query waits for events.
 pub const WAIT_MAX: Duration = Duration::from_secs(5);
-/// The most events in one page.
-const PAGE_EVENTS_MAX: u64 = 100;
 /// The most pages in memory. Each has some megabytes at most.
 const PAGES_MAX: usize = 8;
 
@@ -28,29 +24,31 @@ pub type AppliedPositions = BTreeMap<PartitionId, FeedPosition>;
 
 /// Finds the latest events of entities, for all queries on a node.
 pub struct LatestEvents {
-    source: Arc<dyn FeedSource>,
     pages: Semaphore,
 }
 
-impl LatestEvents {
-    pub fn new(source: Arc<dyn FeedSource>) -> Self {
-        Self { source, pages: Semaphore::new(PAGES_MAX) }
+impl Default for LatestEvents {
+    fn default() -> Self {
+        Self { pages: Semaphore::new(PAGES_MAX) }
     }
+}
 
-    /// Waits until a copy has applied all events that the entities' partitions have now. `types` are the types
-    /// whose events the view handles.
+impl LatestEvents {
+    /// Waits until a copy has applied all events that the entities' partitions have now. `feed` has the events
+    /// that the view handles.
     pub async fn wait(
         &self,
         applied: &watch::Receiver<AppliedPositions>,
-        types: &BTreeSet<EntityType>,
+        feed: &Feed,
         entities: &[Address],
         deadline: Instant,
     ) -> Result<(), ViewError> {
-        let handled = entities.iter().filter(|entity| types.contains(&entity.entity_type));
+        let feed = &Feed { needs_read_index: true, ..feed.clone() };
+        let handled = entities.iter().filter(|entity| feed.types.contains(&entity.entity_type));
         let partitions: BTreeSet<PartitionId> =
-            handled.map(|entity| self.source.partition_of(entity)).collect();
+            handled.map(|entity| feed.source.partition_of(entity)).collect();
         let waits =
-            partitions.into_iter().map(|id| self.wait_for_partition(applied.clone(), types, id));
+            partitions.into_iter().map(|id| self.wait_for_partition(applied.clone(), feed, id));
         match tokio::time::timeout_at(deadline, try_join_all(waits)).await {
             Ok(waited) => waited.map(drop),
             Err(_) => {
@@ -64,7 +62,7 @@ impl LatestEvents {
     async fn wait_for_partition(
         &self,
         mut applied: watch::Receiver<AppliedPositions>,
-        types: &BTreeSet<EntityType>,
+        feed: &Feed,
         partition: PartitionId,
     ) -> Result<(), ViewError> {
         // The copy ends if the node stops.
@@ -74,7 +72,7 @@ impl LatestEvents {
         let mut after = position(&*applied.wait_for(is_open).await.map_err(stopped)?);
         let mut last = None;
         loop {
-            let page = self.read(partition, after.unwrap_or_default(), types).await?;
+            let page = self.read(partition, after.unwrap_or_default(), feed).await?;
             last = page.events.last().map(|event| event.position).or(last);
             if page.is_last {
                 break;
@@ -91,20 +89,12 @@ impl LatestEvents {
         &self,
         partition: PartitionId,
         after: FeedPosition,
-        types: &BTreeSet<EntityType>,
+        feed: &Feed,
     ) -> Result<FeedPage, ViewError> {
-        let query = FeedQuery {
-            partition,
-            after,
-            types: types.clone(),
-            count_max: PAGE_EVENTS_MAX,
-            bytes_max: u64::MAX,
-            wait_ms: 0,
-            needs_read_index: true,
-        };
         let _permit = self.pages.acquire().await.map_err(|_| ViewError::Busy)?;
-        let page = self.source.feed(query).await;
-        let page = page.map_err(|error| ViewError::Unavailable(error.to_string()))?;
-        page.ok_or_else(|| ViewError::Unavailable("the view has to be built again".into()))
+        feed.page(partition, after).await.map_err(|error| match error {
+            FeedError::Unavailable(error) => ViewError::Unavailable(error.to_string()),
+            FeedError::Lost(_) => ViewError::Unavailable("the view has to be built again".into()),
+        })
     }
 }

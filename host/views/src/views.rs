@@ -14,9 +14,10 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_api::{ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus};
-use stead_model::{Address, EntityType, NodeId, SequenceNumber, ViewName};
+use stead_feed::{Feed, FeedSource, LargePages};
+use stead_model::{Address, Backoff, EntityType, NodeId, SequenceNumber, ViewName};
 use tokio::{
     sync::{Notify, Semaphore, watch},
     task::JoinHandle,
@@ -29,7 +30,7 @@ use crate::{
     blocking_handle::BlockingHandle,
     database::{DatabaseError, StoredView, ViewDatabase},
     definition::{NamedQuery, ViewDefinition},
-    feed_consumer::{FeedConsumer, FeedSource, Progress},
+    feed_consumer::{FeedConsumer, Progress},
     live_query::LiveQueries,
     options::{ViewLimits, ViewOptions},
     query::QueryError,
@@ -42,9 +43,10 @@ use crate::{
 
 /// The delay before a copy that can't be opened is tried again.
 const OPEN_DELAY: Duration = Duration::from_secs(5);
-/// The delay before a copy is built again after a failed attempt. It doubles each time.
-const REBUILD_DELAY_MIN: Duration = Duration::from_secs(5);
-const REBUILD_DELAY_MAX: Duration = Duration::from_secs(600);
+/// The delays before a copy is built again after failed attempts.
+const REBUILD: Backoff = Backoff::from_millis(5_000, 600_000);
+/// The most events that are read from a partition at once, if a view is far behind. Each such page has some megabytes at most.
+const LARGE_PAGE_EVENTS_MAX: u64 = 1_000;
 
 /// A view in the cluster's metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,15 +69,14 @@ pub struct DeployedViews {
 /// The views on a node.
 pub struct Views {
     directory: PathBuf,
-    source: Arc<dyn FeedSource>,
+    /// The events of all types. All copies share its limit on large pages.
+    feed: Feed,
     other_nodes: Option<Arc<dyn CopySource>>,
     exports: Arc<Exports>,
     copies: Mutex<BTreeMap<ViewName, Copies>>,
     /// Notified when the copies may have to change.
     changed: Arc<Notify>,
     queries: Arc<QueryPool>,
-    /// Limits the large pages of events in memory. Each has some megabytes at most.
-    large_pages: Arc<Semaphore>,
     latest_events: LatestEvents,
     pub(crate) live_queries: LiveQueries,
     /// All tasks that use the files of the copies.
@@ -125,17 +126,17 @@ impl Views {
             tracing::error!(%error, "the memory of views can't be limited");
         }
         // As many as queries, so that their number follows the memory, too.
-        let large_pages = limits.queries_max;
+        let permits = Arc::new(Semaphore::new(limits.queries_max));
+        let large_pages = Some(LargePages { count_max: LARGE_PAGE_EVENTS_MAX, permits });
         Self {
             directory,
-            latest_events: LatestEvents::new(Arc::clone(&source)),
-            source,
+            latest_events: LatestEvents::default(),
+            feed: Feed { large_pages, ..Feed::new(source) },
             other_nodes: None,
             exports: Arc::default(),
             copies: Mutex::default(),
             changed: Arc::default(),
             queries: Arc::new(QueryPool::new(options.query_command, limits)),
-            large_pages: Arc::new(Semaphore::new(large_pages)),
             live_queries: LiveQueries::default(),
             tasks: TaskTracker::new(),
             planted_bug: None,
@@ -168,10 +169,10 @@ impl Views {
     pub async fn run(self: Arc<Self>, mut deployed: watch::Receiver<DeployedViews>) {
         loop {
             let deployed_now = deployed.borrow_and_update().clone();
-            let (views, before) = (Arc::clone(&self), self.lock().clone());
+            let (views, before) = (Arc::clone(&self), self.copies.lock().clone());
             let update = move || views.update(&before, &deployed_now);
             match self.tasks.spawn_blocking(update).await {
-                Ok(copies) => *self.lock() = copies,
+                Ok(copies) => *self.copies.lock() = copies,
                 Err(error) if error.is_panic() => tracing::error!(%error, "views can't be updated"),
                 // The runtime is shutting down.
                 Err(_) => return,
@@ -192,7 +193,7 @@ impl Views {
     /// # Errors
     /// If the view is unknown.
     pub fn sources(&self, name: &ViewName) -> Result<Vec<EntityType>, ViewError> {
-        let views = self.lock();
+        let views = self.copies.lock();
         let unknown = || ViewError::UnknownView {
             name: name.clone(),
             known: views.keys().map(ToString::to_string).collect(),
@@ -281,13 +282,8 @@ impl Views {
             let import =
                 source.map(|source| Import { source, view: name.clone(), version: view.version });
             let file = unfinished.unwrap_or_else(|| CopyFile::new(directory, view.version));
-            let delay = match copies.rebuilds {
-                0 => Duration::ZERO,
-                rebuilds => {
-                    let factor = 1 << (rebuilds - 1).min(16);
-                    (REBUILD_DELAY_MIN * factor).min(REBUILD_DELAY_MAX)
-                }
-            };
+            let delay =
+                copies.rebuilds.checked_sub(1).map_or(Duration::ZERO, |nth| REBUILD.delay(nth));
             copies.next = self.start(file, Arc::clone(&view.sql), delay, import);
         }
         copies
@@ -316,12 +312,7 @@ impl Views {
             path: path.clone(),
             sql: Arc::clone(&sql),
             definition: Arc::clone(&definition),
-            consumer: FeedConsumer {
-                source: Arc::clone(&self.source),
-                types: definition.handlers.keys().cloned().collect(),
-                large_pages: Arc::clone(&self.large_pages),
-                applied: applied_sender,
-            },
+            consumer: FeedConsumer { feed: self.feed_of(&definition), applied: applied_sender },
             progress: sender,
             changed: Arc::clone(&self.changed),
             is_stopped: Arc::clone(&is_stopped),
@@ -345,6 +336,13 @@ impl Views {
         }))
     }
 
+    /// The events of the types that a view handles.
+    fn feed_of(&self, definition: &ViewDefinition) -> Feed {
+        // A feed without types has all events.
+        assert!(!definition.handlers.is_empty(), "a checked view reads events");
+        Feed { types: definition.handlers.keys().cloned().collect(), ..self.feed.clone() }
+    }
+
     /// Checks the content of a view's file before it is deployed.
     ///
     /// # Errors
@@ -355,7 +353,7 @@ impl Views {
 
     /// Stops all copies, and waits until their databases are closed. [`Self::run`] must have ended.
     pub async fn stop(&self) {
-        for Copies { serving, next, .. } in std::mem::take(&mut *self.lock()).into_values() {
+        for Copies { serving, next, .. } in std::mem::take(&mut *self.copies.lock()).into_values() {
             // Dropping is not enough: running queries share the copy.
             serving.into_iter().chain(next).for_each(|copy| copy.stop());
         }
@@ -366,7 +364,7 @@ impl Views {
     /// Returns the status of all views.
     #[must_use]
     pub fn status(&self) -> Vec<ViewStatus> {
-        self.lock().iter().filter_map(|(name, copies)| copies.status(name)).collect()
+        self.copies.lock().iter().filter_map(|(name, copies)| copies.status(name)).collect()
     }
 
     /// Returns how many entities the copy that answers queries ignores.
@@ -410,8 +408,8 @@ impl Views {
             if copy.needs_rebuild() {
                 return Err(ViewError::Unavailable("the view is being built again".into()));
             }
-            let types = copy.definition.handlers.keys().cloned().collect();
-            self.latest_events.wait(&copy.applied, &types, after, deadline).await?;
+            let feed = self.feed_of(&copy.definition);
+            self.latest_events.wait(&copy.applied, &feed, after, deadline).await?;
         }
         let request = QueryRequest::new(&copy.path, sql, parameters);
         let response = self.queries.query(request, &copy.query_slots).await;
@@ -432,7 +430,7 @@ impl Views {
     }
 
     fn serving(&self, name: &ViewName) -> Result<Arc<ViewCopy>, ViewError> {
-        let copies = self.lock();
+        let copies = self.copies.lock();
         let Some(view) = copies.get(name) else {
             let known = copies.keys().map(ToString::to_string).collect();
             return Err(ViewError::UnknownView { name: name.clone(), known });
@@ -442,10 +440,6 @@ impl Views {
             let events = next.map_or(0, |next| next.progress.borrow().events);
             ViewError::Building { events }
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ViewName, Copies>> {
-        self.copies.lock()
     }
 }
 

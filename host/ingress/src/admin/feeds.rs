@@ -1,6 +1,10 @@
 //! The events of a partition in the order of its log, over all entities.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use axum::{
     extract::{Path, State},
@@ -8,8 +12,12 @@ use axum::{
 };
 use http::{StatusCode, header::CONTENT_TYPE};
 use serde::Deserialize;
-use stead_api::{CallError, FeedEvent, FeedPage, FeedQuery};
-use stead_model::{AddressError, EntityType, Event, FeedPosition, FeedPositionError, PartitionId};
+use stead_api::{CallError, FeedEvent, FeedPage};
+use stead_feed::{Cursor, Feed, FeedError, FollowedPage, Follower};
+use stead_model::{
+    AddressError, Backoff, EntityType, Event, FeedPosition, FeedPositionError, PartitionId,
+};
+use tokio::sync::Mutex;
 
 use super::{
     AdminInner, AdminState,
@@ -23,8 +31,10 @@ use crate::{json::ObjectWriter, problem::Problem};
 const PAGE_SIZE_DEFAULT: u64 = 100;
 /// The largest page size.
 const PAGE_SIZE_MAX: u64 = 1_000;
-/// How long a client that follows the feed waits for an event before the next attempt.
-const WAIT_MS: u64 = 10_000;
+/// About the most bytes of a page for a client that follows the feed. A slow client holds three pages in memory.
+const FOLLOWED_BYTES_MAX: u64 = 1 << 20;
+/// The delay before a failed read for such a client is repeated, once.
+const RETRY: Backoff = Backoff::from_millis(200, 200);
 
 /// The events that a request selects.
 #[derive(Deserialize)]
@@ -55,16 +65,12 @@ pub async fn list(
             format!("there is no partition {partition}; they count from 0 to {}", count - 1);
         Problem::new(StatusCode::NOT_FOUND, "unknown-partition", detail)
     })?);
-    let query = FeedQuery {
-        partition,
-        after: position(selection.after.as_deref())?,
+    let after = position(selection.after.as_deref())?;
+    let feed = Feed {
         types: types(selection.types.as_deref())?,
         count_max: selection.limit.unwrap_or(PAGE_SIZE_DEFAULT).clamp(1, PAGE_SIZE_MAX),
-        bytes_max: u64::MAX,
-        wait_ms: 0,
-        needs_read_index: false,
+        ..Feed::of_service(Arc::clone(&admin.service))
     };
-    let is_lost = |page: &Result<Option<FeedPage>, CallError>| matches!(page, Ok(None));
     if selection.follow {
         if selection.limit.is_some() {
             return Err(Problem::bad_request(
@@ -72,19 +78,12 @@ pub async fn list(
                 "`follow` can't be combined with `limit`",
             ));
         }
-        let probe = FeedQuery { count_max: 1, ..query.clone() };
-        if is_lost(&admin.service.feed(probe).await) {
-            return Err(position_lost(query.after));
-        }
-        return event_stream::follow(
-            admin,
-            FollowedFeed { query, has_deletions: selection.deletions },
-        )
-        .await;
+        let followed =
+            FollowedFeed::start(feed, Cursor::at(after, [partition]), selection.deletions);
+        let followed = followed.await.map_err(|error| feed_problem(&admin, error))?;
+        return event_stream::follow(admin, followed).await;
     }
-    let after = query.after;
-    let page = admin.service.feed(query).await.map_err(|error| admin.call_problem(error))?;
-    let page = page.ok_or_else(|| position_lost(after))?;
+    let page = feed.page(partition, after).await.map_err(|error| feed_problem(&admin, error))?;
     let json = page_json(&admin, &select(page, selection.deletions));
     Ok(([(CONTENT_TYPE, "application/json")], json).into_response())
 }
@@ -111,7 +110,11 @@ fn types(text: Option<&str>) -> AdminResult<BTreeSet<EntityType>> {
     types.collect()
 }
 
-fn position_lost(position: FeedPosition) -> Problem {
+fn feed_problem(admin: &AdminInner, error: FeedError) -> Problem {
+    let position = match error {
+        FeedError::Unavailable(error) => return admin.call_problem(error),
+        FeedError::Lost(lost) => lost.position,
+    };
     let detail = format!(
         "the log entry of position {position} was lost with a quorum or by a restore, and its events don't exist any \
          more; read the feed from the beginning"
@@ -162,16 +165,40 @@ impl<'a> FeedWriter<'a> {
 
 /// A feed that a client follows.
 struct FollowedFeed {
-    query: FeedQuery,
+    /// In a mutex, because [`EventSource::wait`] has only a shared reference.
+    reads: Mutex<Reads>,
     has_deletions: bool,
+}
+
+struct Reads {
+    follower: Follower,
+    /// What the client gets next.
+    next: Option<Result<FollowedPage, FeedError>>,
+    /// Whether the last read has failed.
+    has_failed: bool,
+}
+
+impl FollowedFeed {
+    /// Reads the first page, so that an error becomes an HTTP status instead of a line.
+    async fn start(feed: Feed, cursor: Cursor, has_deletions: bool) -> Result<Self, FeedError> {
+        let (bytes_max, read_delay) = (FOLLOWED_BYTES_MAX, Duration::ZERO);
+        let feed = Feed { bytes_max, confirms_end: false, read_delay, retry: RETRY, ..feed };
+        let mut follower = feed.follow(cursor).expect("the route has checked the partition");
+        let next = Some(Ok(follower.next_attempt().await?));
+        Ok(Self { reads: Mutex::new(Reads { follower, next, has_failed: false }), has_deletions })
+    }
 }
 
 impl EventSource for FollowedFeed {
     async fn read(&mut self, admin: &AdminInner) -> Result<Vec<u8>, CallError> {
-        let page = admin.service.feed(self.query.clone()).await?;
-        let lost = || CallError::unavailable("the last event was lost with a quorum");
-        let page = select(page.ok_or_else(lost)?, self.has_deletions);
-        self.query.after = page.position;
+        let page = match self.reads.get_mut().next.take() {
+            None => return Ok(Vec::new()),
+            Some(Ok(read)) => select(read.page, self.has_deletions),
+            Some(Err(FeedError::Unavailable(error))) => return Err(error),
+            Some(Err(FeedError::Lost(_))) => {
+                return Err(CallError::unavailable("the last event was lost with a quorum"));
+            }
+        };
         if page.events.is_empty() && !page.is_last {
             // A heartbeat, because the search for matching events may take long.
             return Ok(b"\n".to_vec());
@@ -184,11 +211,12 @@ impl EventSource for FollowedFeed {
         Ok(lines)
     }
 
-    async fn wait(&self, admin: &AdminInner) {
-        let query = FeedQuery { count_max: 1, wait_ms: WAIT_MS, ..self.query.clone() };
-        if admin.service.feed(query).await.is_err() {
-            // Reading again reports the error, if it persists.
-            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-        }
+    async fn wait(&self, _: &AdminInner) {
+        let reads = &mut *self.reads.lock().await;
+        let read = reads.follower.next_attempt().await;
+        let has_failed = matches!(read, Err(FeedError::Unavailable(_)));
+        // A failure is reported if it persists.
+        reads.next = (!has_failed || reads.has_failed).then_some(read);
+        reads.has_failed = has_failed;
     }
 }

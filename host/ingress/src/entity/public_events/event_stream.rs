@@ -3,18 +3,19 @@
 //! Events are read only when the client's connection takes more. So a slow client holds one page in memory.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
 
 use http::StatusCode;
 use stead_api::{CallError, FeedPage, Service};
+use stead_feed::{Cursor, EventId, Feed, FeedError};
 use stead_model::{EntityType, EventNames, FeedPosition, PartitionId};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::recent_events::{EncodedEvent, RETRY_DELAY, RecentEvents, query};
+use super::recent_events::{EncodedEvent, RETRY_DELAY, RecentEvents};
 use crate::{problem::Problem, server_sent_events::ServerSentEvent, service_errors};
 
 /// How long the read of one partition may delay the others.
@@ -22,26 +23,24 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a stream looks whether the node has loaded the version that recorded an event: for 30 seconds.
 const VERSION_CHECKS_MAX: usize = 150;
 
-/// Where a client continues in each partition.
-pub type Positions = BTreeMap<PartitionId, FeedPosition>;
-
 /// Reads the events for one client.
 pub struct EventStream {
     service: Arc<dyn Service>,
+    feed: Feed,
     entity_type: EntityType,
     recent: watch::Receiver<RecentEvents>,
     /// Limits the reads of feeds, for all clients together.
     feed_reads: Arc<Semaphore>,
     /// The partitions take turns. The last cursor is that of `page`.
-    cursors: VecDeque<Cursor>,
+    cursors: VecDeque<PartitionCursor>,
     /// The events that were read and not sent.
     page: VecDeque<EncodedEvent>,
-    /// The positions up to which all public events were sent, as texts.
-    sent: BTreeMap<PartitionId, String>,
+    /// The positions up to which all public events were sent.
+    sent: EventId,
 }
 
 #[derive(Clone, Copy)]
-struct Cursor {
+struct PartitionCursor {
     partition: PartitionId,
     position: FeedPosition,
     /// The generation of the recent events in which the feed has confirmed that the position was not lost.
@@ -58,32 +57,42 @@ enum Progress {
 impl EventStream {
     pub fn new(
         service: Arc<dyn Service>,
+        feed: Feed,
         entity_type: EntityType,
         recent: watch::Receiver<RecentEvents>,
         feed_reads: Arc<Semaphore>,
-        positions: Positions,
+        start: &Cursor,
     ) -> Self {
-        let sent = positions.iter().map(|(id, position)| (*id, position.to_string())).collect();
-        let cursor = |(partition, position)| Cursor { partition, position, confirmed_in: None };
-        let cursors = positions.into_iter().map(cursor).collect();
-        Self { service, entity_type, recent, feed_reads, cursors, page: VecDeque::new(), sent }
+        let cursor =
+            |(partition, position)| PartitionCursor { partition, position, confirmed_in: None };
+        let (cursors, sent) = (start.positions().map(cursor).collect(), EventId::new(start));
+        Self {
+            service,
+            feed,
+            entity_type,
+            recent,
+            feed_reads,
+            cursors,
+            page: VecDeque::new(),
+            sent,
+        }
     }
 
     /// The id with which the client continues after the last event.
     pub fn id(&self) -> String {
-        self.sent.values().map(String::as_str).collect::<Vec<_>>().join(".")
+        self.sent.text()
     }
 
     /// Waits for the next public event.
     pub async fn next_event(&mut self) -> Result<ServerSentEvent, Problem> {
         loop {
             if let Some((event, cursor)) = self.page.pop_front().zip(self.cursors.back()) {
-                self.sent.insert(cursor.partition, event.position.to_string());
+                self.sent.advance(cursor.partition, event.position);
                 return Ok(ServerSentEvent { id: Some(self.id()), data: Some(event.cloud_event) });
             }
             // The page may have ended with events that the client doesn't get.
             if let Some(cursor) = self.cursors.back() {
-                self.sent.insert(cursor.partition, cursor.position.to_string());
+                self.sent.advance(cursor.partition, cursor.position);
             }
             self.read_or_wait().await?;
             let all_names = self.wait_for_event_names().await?;
@@ -135,18 +144,23 @@ impl EventStream {
     }
 
     /// Reads a page from the journal. `None` if that is not possible at present.
-    async fn read_feed(&self, cursor: Cursor) -> Option<Result<FeedPage, Problem>> {
-        let (service, reads) = (Arc::clone(&self.service), Arc::clone(&self.feed_reads));
-        let query = query(cursor.partition, cursor.position, &self.entity_type);
+    async fn read_feed(&self, cursor: PartitionCursor) -> Option<Result<FeedPage, Problem>> {
+        let (feed, reads) = (self.feed.clone(), Arc::clone(&self.feed_reads));
         // A task releases the permit even if the client stops reading. It is aborted if the client leaves.
         let read = AbortOnDropHandle::new(tokio::spawn(async move {
             let _permit = reads.acquire().await.ok()?;
-            tokio::time::timeout(READ_TIMEOUT, service.feed(query)).await.ok()?.ok()
+            tokio::time::timeout(READ_TIMEOUT, feed.page(cursor.partition, cursor.position))
+                .await
+                .ok()
         }));
-        Some(read.await.ok()??.ok_or_else(position_lost))
+        match read.await.ok()?? {
+            Ok(page) => Some(Ok(page)),
+            Err(FeedError::Lost(_)) => Some(Err(position_lost())),
+            Err(FeedError::Unavailable(_)) => None,
+        }
     }
 
-    async fn read(&mut self, cursor: &mut Cursor) -> Result<Progress, Problem> {
+    async fn read(&mut self, cursor: &mut PartitionCursor) -> Result<Progress, Problem> {
         let generation = {
             let recent = self.recent.borrow();
             // A partition without a leader must not delay the others.

@@ -10,13 +10,14 @@ use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future, stream};
 use http::{Method, Request, Response, StatusCode};
-use stead_api::{CallError, FeedQuery};
+use stead_api::CallError;
+use stead_feed::{Cursor, EventId, Feed};
 use stead_model::{EntityType, FeedPosition, PartitionId};
 
 pub use self::recent_events::RecentEventsByType;
 use self::{
-    event_stream::{EventStream, Positions, no_public_events, public_events},
-    recent_events::query,
+    event_stream::{EventStream, no_public_events, public_events},
+    recent_events::feed_of,
 };
 use super::{Ingress, access::SharedData, ingress_body::IngressBody, target};
 use crate::{
@@ -67,15 +68,12 @@ pub async fn follow<B>(
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-followers", detail)
             .retry_after_ms(1_000)
     })?;
-    let positions = start(ingress, &entity_type, request).await?;
-    let recent = ingress.recent_events.subscribe(service, &entity_type);
-    let event_stream = EventStream::new(
-        Arc::clone(service),
-        entity_type,
-        recent,
-        Arc::clone(&ingress.feed_reads),
-        positions,
-    );
+    let feed = feed_of(service, &entity_type);
+    let cursor = start(ingress, &feed, request).await?;
+    let recent = ingress.recent_events.subscribe(&feed, &entity_type);
+    let feed_reads = Arc::clone(&ingress.feed_reads);
+    let event_stream =
+        EventStream::new(Arc::clone(service), feed, entity_type, recent, feed_reads, &cursor);
     // Otherwise, a client that is disconnected before the first event would miss it.
     let first = ServerSentEvent { id: Some(event_stream.id()), data: None };
     let rest = stream::unfold(event_stream, |mut event_stream| async {
@@ -94,14 +92,9 @@ pub async fn follow<B>(
 }
 
 /// Where a request starts reading.
-async fn start<B>(
-    ingress: &Ingress,
-    entity_type: &EntityType,
-    request: &Request<B>,
-) -> Result<Positions, Problem> {
-    let service = &ingress.service;
+async fn start<B>(ingress: &Ingress, feed: &Feed, request: &Request<B>) -> Result<Cursor, Problem> {
     let malformed = |detail: String| Problem::bad_request("malformed-argument", detail);
-    let (mut after, mut partitions) = (None, 0..=service.node_status().partitions - 1);
+    let (mut after, mut partitions) = (None, 0..=ingress.service.node_status().partitions - 1);
     let mut is_live = false;
     for (name, value) in query_pairs::parse(request.uri().query().unwrap_or_default())? {
         match (&*name, &*value) {
@@ -125,14 +118,12 @@ async fn start<B>(
     }
     let partitions = partitions.map(PartitionId);
     if let Some(after) = after {
-        let positions = parse_positions(&after).filter(|known| known.len() == partitions.len());
-        let positions = positions.ok_or_else(|| {
+        return EventId::parse(&after, partitions).ok_or_else(|| {
             malformed("Last-Event-ID is not the id of an event of these partitions".into())
-        })?;
-        return Ok(partitions.zip(positions).collect());
+        });
     }
     if !is_live {
-        return Ok(partitions.map(|partition| (partition, FeedPosition::default())).collect());
+        return Ok(Cursor::at(FeedPosition::default(), partitions));
     }
     let permit = tokio::time::timeout(LIVE_START_TIMEOUT, ingress.live_starts.acquire()).await;
     let _permit = permit.map_err(|_| {
@@ -141,16 +132,7 @@ async fn start<B>(
             &[],
         )
     })?;
-    let ends = partitions.map(async |partition| {
-        let end = FeedQuery {
-            needs_read_index: true,
-            ..query(partition, FeedPosition::END, entity_type)
-        };
-        let page = service.feed(end).await?.unwrap_or_default();
-        Ok((partition, page.position))
-    });
-    let ends = future::join_all(ends).await.into_iter().collect::<Result<_, CallError>>();
-    ends.map_err(|error| service_errors::call_problem(error, &[]))
+    feed.end(partitions).await.map_err(|error| service_errors::call_problem(error, &[]))
 }
 
 /// Parses `FIRST-LAST`.
@@ -158,12 +140,6 @@ fn parse_range(text: &str, last: u16) -> Option<RangeInclusive<u16>> {
     let (from, to) = text.split_once('-')?;
     let range: RangeInclusive<u16> = from.parse().ok()?..=to.parse().ok()?;
     (!range.is_empty() && *range.end() <= last).then_some(range)
-}
-
-fn parse_positions(text: &str) -> Option<Vec<FeedPosition>> {
-    text.split('.')
-        .map(|position| position.parse().ok().filter(|position| *position != FeedPosition::END))
-        .collect()
 }
 
 #[cfg(test)]

@@ -9,8 +9,11 @@ use std::{
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use stead_api::{FeedEvent, FeedQuery, Service};
-use stead_model::{EntityType, Event, FeedPosition, PartitionId, RecordedEvent, TypeVersion};
+use stead_api::{FeedEvent, Service};
+use stead_feed::{Cursor, Feed, FeedError};
+use stead_model::{
+    Backoff, EntityType, Event, FeedPosition, PartitionId, RecordedEvent, TypeVersion,
+};
 use tokio::{sync::watch, time::sleep};
 
 /// The most events that are read at once, and about the most bytes.
@@ -18,8 +21,6 @@ const PAGE_EVENTS_MAX: usize = 256;
 const PAGE_BYTES_MAX: u64 = 128 << 10;
 /// The most bytes of events in the buffer of a partition. A client that is further behind reads the feed itself.
 const BUFFER_BYTES_MAX: usize = 512 << 10;
-/// The timeout of a long poll of the feed.
-const WAIT_MS: u64 = 10_000;
 /// The delay after a short page, so that many events cost few reads.
 const READ_DELAY: Duration = Duration::from_millis(10);
 /// The delay after a failed read.
@@ -58,7 +59,7 @@ impl RecentEventsByType {
     /// Follows a type. Its feeds are read until the last receiver is dropped.
     pub fn subscribe(
         &self,
-        service: &Arc<dyn Service>,
+        feed: &Feed,
         entity_type: &EntityType,
     ) -> watch::Receiver<RecentEvents> {
         let mut types = self.0.lock();
@@ -67,18 +68,13 @@ impl RecentEventsByType {
         }
         let (sender, receiver) = watch::channel(RecentEvents::new());
         types.insert(entity_type.clone(), sender.clone());
-        tokio::spawn(self.clone().run(Arc::clone(service), entity_type.clone(), sender));
+        tokio::spawn(self.clone().run(feed.clone(), entity_type.clone(), sender));
         receiver
     }
 
-    async fn run(
-        self,
-        service: Arc<dyn Service>,
-        entity_type: EntityType,
-        sender: watch::Sender<RecentEvents>,
-    ) {
-        let partitions = (0..service.node_status().partitions).map(PartitionId);
-        let readers = partitions.map(|id| fill_buffer(&*service, id, &entity_type, &sender));
+    async fn run(self, feed: Feed, entity_type: EntityType, sender: watch::Sender<RecentEvents>) {
+        let readers =
+            feed.source.partitions().into_iter().map(|id| fill_buffer(&feed, id, &sender));
         tokio::select! {
             _ = join_all(readers) => {}
             () = self.remove_when_unused(&entity_type, &sender) => {}
@@ -103,58 +99,51 @@ impl RecentEventsByType {
     }
 }
 
-async fn fill_buffer(
-    service: &dyn Service,
-    partition: PartitionId,
-    entity_type: &EntityType,
-    sender: &watch::Sender<RecentEvents>,
-) {
-    let (mut after, mut wait_ms) = (FeedPosition::END, 0);
+/// Keeps the buffer of a partition at the end of its feed. Starts again if its events are lost with a quorum.
+async fn fill_buffer(feed: &Feed, partition: PartitionId, sender: &watch::Sender<RecentEvents>) {
     loop {
-        let read =
-            service.feed(FeedQuery { wait_ms, ..query(partition, after, entity_type) }).await;
-        let Ok(Some(page)) = read else {
-            sender.send_modify(|all| all.entry(partition).or_default().is_available = false);
-            if matches!(read, Ok(None)) {
-                after = FeedPosition::END;
-            }
-            wait_ms = 0;
-            sleep(RETRY_DELAY).await;
-            continue;
-        };
-        let events: Vec<_> = page.events.into_iter().map(EncodedEvent::from).collect();
-        let is_short = events.len() < PAGE_EVENTS_MAX;
-        sender.send_modify(|all| {
-            let buffer = all.entry(partition).or_default();
-            if after == FeedPosition::END {
-                // The buffer starts after this page.
-                *buffer = EventBuffer {
-                    generation: buffer.generation + 1,
-                    start: page.position,
-                    ..EventBuffer::default()
-                };
-            } else {
-                buffer.extend(events);
-            }
-            buffer.is_available = true;
-        });
-        (after, wait_ms) = (page.position, WAIT_MS);
-        if is_short {
-            sleep(READ_DELAY).await;
+        let follower = feed.follow(Cursor::at(FeedPosition::END, [partition]));
+        let (mut follower, mut is_first) = (follower.expect("a partition of the feed"), true);
+        loop {
+            let page = match follower.next_attempt().await {
+                Ok(read) => read.page,
+                Err(error) => {
+                    sender
+                        .send_modify(|all| all.entry(partition).or_default().is_available = false);
+                    match error {
+                        FeedError::Unavailable(_) => continue,
+                        FeedError::Lost(_) => break,
+                    }
+                }
+            };
+            let events = page.events.into_iter().map(EncodedEvent::from).collect();
+            sender.send_modify(|all| {
+                let buffer = all.entry(partition).or_default();
+                if std::mem::take(&mut is_first) {
+                    // The buffer starts after this page.
+                    let (generation, start) = (buffer.generation + 1, page.position);
+                    *buffer = EventBuffer { generation, start, ..EventBuffer::default() };
+                } else {
+                    buffer.extend(events);
+                }
+                buffer.is_available = true;
+            });
         }
+        drop(follower);
+        sleep(RETRY_DELAY).await;
     }
 }
 
-/// Selects a page of the stored events of a type.
-pub fn query(partition: PartitionId, after: FeedPosition, entity_type: &EntityType) -> FeedQuery {
-    FeedQuery {
-        partition,
-        after,
+/// The stored events of a type.
+pub fn feed_of(service: &Arc<dyn Service>, entity_type: &EntityType) -> Feed {
+    Feed {
         types: [entity_type.clone()].into(),
         count_max: PAGE_EVENTS_MAX as u64,
         bytes_max: PAGE_BYTES_MAX,
-        wait_ms: 0,
-        needs_read_index: false,
+        confirms_end: false,
+        read_delay: READ_DELAY,
+        retry: Backoff::new(RETRY_DELAY, RETRY_DELAY),
+        ..Feed::of_service(Arc::clone(service))
     }
 }
 

@@ -1,0 +1,146 @@
+//! A reader's position in the feeds, and its two forms as text.
+
+use std::{collections::BTreeMap, fmt, str::FromStr};
+
+use stead_model::{FeedPosition, PartitionId};
+
+/// The version of the text that [`Cursor`] writes.
+const VERSION: u32 = 1;
+
+/// Where a reader continues in each of its partitions.
+///
+/// Readers store the text and don't look into it. The text has a version and names its partitions, as in
+/// `v1.0_3-512-1.7_0-0-0`. So it keeps its meaning if the cluster gets other partitions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cursor(pub(crate) BTreeMap<PartitionId, FeedPosition>);
+
+/// Why a reader can't continue at a cursor. Nothing was read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CursorError {
+    /// The text is no cursor, or only a part of one.
+    #[error("the text is not a cursor; pass the cursor exactly as it was returned")]
+    Malformed,
+    /// Another release has written the cursor.
+    #[error("the cursor has version {0}, and this node reads version {VERSION}; upgrade the node")]
+    UnknownVersion(u32),
+    /// The cursor is from another cluster.
+    #[error(
+        "the cursor names partition {0}, which this cluster doesn't have; use the cluster that returned the cursor, or \
+         read from the beginning"
+    )]
+    UnknownPartition(PartitionId),
+}
+
+impl Cursor {
+    /// The same position in some partitions.
+    pub fn at(position: FeedPosition, partitions: impl IntoIterator<Item = PartitionId>) -> Self {
+        partitions.into_iter().map(|partition| (partition, position)).collect()
+    }
+
+    /// The position in each partition, in the order of the partitions.
+    pub fn positions(&self) -> impl Iterator<Item = (PartitionId, FeedPosition)> {
+        self.0.iter().map(|(partition, position)| (*partition, *position))
+    }
+}
+
+impl FromIterator<(PartitionId, FeedPosition)> for Cursor {
+    fn from_iter<I: IntoIterator<Item = (PartitionId, FeedPosition)>>(positions: I) -> Self {
+        Self(positions.into_iter().collect())
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "v{VERSION}")?;
+        self.positions().try_for_each(|(partition, position)| write!(f, ".{partition}_{position}"))
+    }
+}
+
+impl FromStr for Cursor {
+    type Err = CursorError;
+
+    fn from_str(text: &str) -> Result<Self, CursorError> {
+        let (version, parts) = text.split_once('.').unwrap_or((text, ""));
+        let version = version.strip_prefix('v').and_then(|number| number.parse().ok());
+        match version.ok_or(CursorError::Malformed)? {
+            VERSION => {}
+            other => return Err(CursorError::UnknownVersion(other)),
+        }
+        let positions = parts.split('.').map(|part| {
+            let (partition, position) = part.split_once('_')?;
+            Some((PartitionId(partition.parse().ok()?), parse_position(position)?))
+        });
+        // A partition that is named twice has no certain position.
+        let is_whole = |cursor: &Self| cursor.0.len() == parts.split('.').count();
+        positions.collect::<Option<Self>>().filter(is_whole).ok_or(CursorError::Malformed)
+    }
+}
+
+/// A cursor as the id of a public event: only the positions, as in `3-512-1.0-0-0`. The request names the partitions.
+///
+/// Nodes of all releases read this form. It holds the positions as texts, because each event changes only one.
+#[derive(Debug)]
+pub struct EventId(BTreeMap<PartitionId, String>);
+
+impl EventId {
+    /// The id of a cursor.
+    #[must_use]
+    pub fn new(cursor: &Cursor) -> Self {
+        Self(cursor.positions().map(|(id, position)| (id, position.to_string())).collect())
+    }
+
+    /// The cursor of an id. `None` unless the id has one position for each of the partitions.
+    pub fn parse(
+        text: &str,
+        partitions: impl ExactSizeIterator<Item = PartitionId>,
+    ) -> Option<Cursor> {
+        let positions: Vec<_> = text.split('.').map(parse_position).collect::<Option<_>>()?;
+        (positions.len() == partitions.len()).then(|| partitions.zip(positions).collect())
+    }
+
+    /// Changes the position in one of the id's partitions.
+    pub fn advance(&mut self, partition: PartitionId, position: FeedPosition) {
+        let before = self.0.insert(partition, position.to_string());
+        assert!(before.is_some(), "another partition would shift the positions of an id");
+    }
+
+    /// The text for the client.
+    #[must_use]
+    pub fn text(&self) -> String {
+        self.0.values().map(String::as_str).collect::<Vec<_>>().join(".")
+    }
+}
+
+/// Refuses [`FeedPosition::END`]: a reader that continued there would skip events.
+fn parse_position(text: &str) -> Option<FeedPosition> {
+    text.parse().ok().filter(|position| *position != FeedPosition::END)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_event_id_and_cursor_have_the_same_positions() {
+        let (id, text) = ("3-512-1.0-0-0", "v1.6_3-512-1.7_0-0-0");
+        let parse = |id: &str| EventId::parse(id, (6..=7).map(PartitionId));
+        let cursor = parse(id).expect("an id");
+        assert_eq!((EventId::new(&cursor).text(), cursor.to_string()), (id.into(), text.into()));
+        assert_eq!(text.parse(), Ok(cursor));
+        let end = format!("0-0-0.{}", FeedPosition::END);
+        for id in ["", "3-512-1", "3-512-1.", "3-512-1.0-0-0.0-0-0", text, &end] {
+            assert_eq!(parse(id), None, "{id:?}");
+        }
+    }
+
+    #[test]
+    fn other_texts_are_no_cursors() {
+        for text in ["v2.0_0-0-0", "v2.anything", "v2"] {
+            assert_eq!(text.parse::<Cursor>(), Err(CursorError::UnknownVersion(2)));
+        }
+        let (twice, end) = ("v1.0_1-1-1.0_1-2-1", format!("v1.0_{}", FeedPosition::END));
+        for text in ["", "v1", "v1.", "3-512-1", "v1.3-512-1", "v1.65536_0-0-0", twice, &end] {
+            assert_eq!(text.parse::<Cursor>(), Err(CursorError::Malformed), "{text:?}");
+        }
+    }
+}
