@@ -178,7 +178,7 @@ def commands(repository):
 
 
 def sections(repository):
-    return (f"| `{name}` |" for name in re.findall(r'Section in "(\w+)"', repository.rust("host/stead/src/config/")))
+    return (f"| `{name}` |" for name in re.findall(r'Section in "(\w+)"', repository.rust("host/config/src/")))
 
 
 REFERENCES = {
@@ -214,7 +214,7 @@ PLANTED_MISTAKES = (
     (incomplete_references, "host/ingress/src/service_errors.rs", '"disk-full"', '"absent"'),
     (incomplete_references, "host/model/src/manifest.rs", "pub mcp:", "pub absent:"),
     (incomplete_references, "host/stead/src/cli.rs", "    Deploy(", "    Absent("),
-    (incomplete_references, "host/stead/src/config/sections.rs", 'in "chaos"', 'in "absent"'),
+    (incomplete_references, "host/config/src/sections.rs", 'in "chaos"', 'in "absent"'),
 )
 
 

@@ -8,7 +8,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 def settings() -> dict[str, str]:
     """The environment variable and the default of every setting."""
-    text = (ROOT / "host/stead/src/config/sections.rs").read_text()
+    text = (ROOT / "host/config/src/sections.rs").read_text()
     found = {}
     for section in re.finditer(r'\w+ in "(\w+)" \{(.*?)^\s{4}\}', text, re.DOTALL | re.MULTILINE):
         for entry in re.finditer(r'^\s+(\w+): [\w:<>]+ = "([^"]*)"', section[2], re.MULTILINE):

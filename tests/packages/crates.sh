@@ -10,8 +10,8 @@ for crate in target/package/*.crate; do tar --extract --file "$crate" --director
 rm -r crates/stead-{tests,simulation,power-loss,guest-builder}-*
 set +x
 
-diff --recursive --exclude __pycache__ --exclude node_modules --exclude '.*_cache' "$checkout/host/stead/sdks" crates/stead-[0-9]*/sdks
-diff --recursive "$checkout/host/stead/templates" crates/stead-[0-9]*/templates
+diff --recursive --exclude __pycache__ --exclude node_modules --exclude '.*_cache' "$checkout/host/project/sdks" crates/stead-project-*/sdks
+diff --recursive "$checkout/host/project/templates" crates/stead-project-*/templates
 for file in crates/stead-{adapter,sandbox}-*/wit/entity.wit; do cmp "$checkout/wit/entity.wit" "$file"; done
 grep --quiet 'path: "wit"' crates/stead-sandbox-*/src/bindings.rs
 

@@ -4,10 +4,8 @@
 use bytes::Bytes;
 use http::HeaderValue;
 use stead_model::Address;
-
-use crate::{
-    error::CliError,
-    output::Screen,
+use stead_terminal::{
+    CliError, Screen,
     text_file::{decode, read_all},
 };
 
@@ -81,7 +79,7 @@ fn check_json(body: &[u8], origin: &str) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::exit_code::ExitCode;
+    use stead_terminal::ExitCode;
 
     #[test]
     fn invalid_json_is_refused_with_its_position() {

@@ -1,8 +1,9 @@
 //! The command line: the list of commands and their dispatch.
 
 use clap::{CommandFactory as _, Parser, Subcommand};
+use stead_terminal::{CliError, EXIT_CODES};
 
-use crate::{commands, error::CliError, exit_code::EXIT_CODES, runtime::block_on};
+use crate::{commands, runtime::block_on};
 
 /// Run stateful entities as WebAssembly components, on one node or a cluster.
 ///

@@ -5,14 +5,9 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::de::DeserializeOwned;
 use stead_api::DeployedType;
-
-use crate::{
-    client::{Client, Request},
-    config::{self, ClientSection, ConfigSources, NodeUrl, Override},
-    error::CliError,
-    local,
-    output::Screen,
-};
+use stead_client::{Client, Request};
+use stead_config::{ClientSection, ConfigSources, NodeUrl, Override};
+use stead_terminal::{CliError, Screen};
 
 /// Where the node is, and how the result is printed.
 #[derive(Debug, Clone, Default, Args)]
@@ -66,12 +61,12 @@ impl ClientFlags {
             })
             .collect();
         let sources = ConfigSources::from_process(self.config.clone(), overrides);
-        let loaded = config::load(&sources)?;
-        let mut settings = ClientSection::from_settings(&loaded.settings);
+        let loaded = stead_config::load(&sources)?;
+        let mut settings = loaded.settings.section::<ClientSection>();
         let is_default = |field| loaded.settings.is_default("client", field);
         if is_default("admin")
             && is_default("ingress")
-            && let Some(node) = local::discover_node()?
+            && let Some(node) = stead_local::discover_node()?
         {
             settings.admin = node.admin.into();
             settings.ingress = node.ingress.into();

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, Command, CommandFactory as _};
 use serde_json::Value;
+use stead_config::Settings;
 use stead_golden::check_superset;
+use stead_terminal::ExitCode;
 
-use crate::{cli::Cli, config::Settings, exit_code::ExitCode};
+use crate::cli::Cli;
 
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")

@@ -6,17 +6,13 @@ use http::{HeaderValue, Method};
 use serde_json::json;
 use stead_api::{BackupRequest, BackupResponse};
 use stead_backup::{BackupSource, BackupWriter, Repository, RestorePoint, delete_points_before};
+use stead_client::{Client, Request};
+use stead_config::{BackupSection, ConfigSources, duration};
 use stead_model::{TimestampMs, format_timestamp};
+use stead_terminal::{CliError, ExitCode, Progress, format_bytes, spinner};
 
-use crate::{
-    client::{Client, Request},
-    client_flags::{ClientFlags, Session},
-    config::{self, BackupSection, ConfigSources, duration},
-    error::CliError,
-    exit_code::ExitCode,
-    node,
-    output::{Progress, format_bytes, spinner},
-};
+use super::backup_failure::BackupFailure;
+use crate::client_flags::{ClientFlags, Session};
 
 const ACTION: &str = "backing up";
 /// All attempts together take longer than a failover.
@@ -56,14 +52,15 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
             "--every must be at least 1s, because each backup pauses messages briefly",
         ));
     }
-    node::make_new_files_private();
+    stead_server::make_new_files_private();
     let loaded =
-        config::load(&ConfigSources::from_process(args.client.config.clone(), Vec::new()))?;
+        stead_config::load(&ConfigSources::from_process(args.client.config.clone(), Vec::new()))?;
     let repository =
-        &Repository::open(&args.to, BackupSection::from_settings(&loaded.settings).key.as_ref())?;
+        &Repository::open(&args.to, loaded.settings.section::<BackupSection>().key.as_ref())
+            .map_err(BackupFailure::from)?;
     let session = args.client.open()?;
     repository.warnings.iter().for_each(|warning| session.screen.warning(warning));
-    let writer = BackupWriter::open(repository, args.full).await?;
+    let writer = BackupWriter::open(repository, args.full).await.map_err(BackupFailure::from)?;
     let mut backup = Backup {
         session,
         repository,
@@ -110,7 +107,8 @@ struct Backup<'a> {
 impl Backup<'_> {
     async fn add_point(&mut self) -> Result<(), CliError> {
         if self.opened_at.elapsed() >= REOPEN_INTERVAL {
-            self.writer = BackupWriter::open(self.repository, false).await?;
+            self.writer =
+                BackupWriter::open(self.repository, false).await.map_err(BackupFailure::from)?;
             self.opened_at = Instant::now();
         }
         let (start, before) = (Instant::now(), self.repository.transferred_bytes());
@@ -137,14 +135,14 @@ impl Backup<'_> {
         Ok(())
     }
 
-    async fn write_with_retries(&mut self) -> Result<RestorePoint, CliError> {
+    async fn write_with_retries(&mut self) -> Result<RestorePoint, BackupFailure> {
         let source = AdminSource {
             admin: &self.session.admin,
             progress: spinner(&self.session.screen, ACTION),
         };
         for _ in 1..ATTEMPTS_MAX {
             match self.writer.write_point(&source).await {
-                Err(error)
+                Err(BackupFailure(error))
                     if matches!(
                         error.exit_code,
                         ExitCode::Unavailable | ExitCode::OutcomeUnknown
@@ -165,9 +163,9 @@ struct AdminSource<'a> {
 }
 
 impl BackupSource for AdminSource<'_> {
-    type Error = CliError;
+    type Error = BackupFailure;
 
-    async fn call(&self, request: BackupRequest) -> Result<BackupResponse, CliError> {
+    async fn call(&self, request: BackupRequest) -> Result<BackupResponse, BackupFailure> {
         if let BackupRequest::Replica(_, partition, _) = &request {
             self.progress.set_message(format!("{ACTION} partition {partition}"));
         }
@@ -178,6 +176,7 @@ impl BackupSource for AdminSource<'_> {
             CliError::failed(
                 "the node's response can't be decoded; use `stead` of the node's version",
             )
+            .into()
         })
     }
 }

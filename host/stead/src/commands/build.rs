@@ -3,12 +3,8 @@
 use std::path::PathBuf;
 
 use serde_json::json;
-
-use crate::{
-    error::CliError,
-    output::{Screen, format_bytes},
-    project::{Project, build, read_component},
-};
+use stead_project::{Project, build, read_component};
+use stead_terminal::{CliError, Screen, format_bytes};
 
 /// Build the component of a project, with the tools of its language.
 #[derive(Debug, clap::Args)]

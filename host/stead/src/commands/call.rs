@@ -1,16 +1,12 @@
 //! `stead call`: sends a command to an entity.
 
 use http::{HeaderName, HeaderValue, Method};
+use stead_client::{Request, operation_path, send_with_retries};
 use stead_model::{Address, RequestId, TimestampMs};
+use stead_terminal::{CliError, ExitCode};
 
 use super::reply::{DEADLINE_MS, print_reply};
-use crate::{
-    arguments,
-    client::{Request, operation_path, send_with_retries},
-    client_flags::ClientFlags,
-    error::CliError,
-    exit_code::ExitCode,
-};
+use crate::{arguments, client_flags::ClientFlags};
 
 /// Send a command to an entity.
 #[derive(Debug, clap::Args)]

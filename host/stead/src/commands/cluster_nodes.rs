@@ -1,15 +1,11 @@
 //! Finds a node of the cluster by the name that the user gave.
 
 use stead_api::{ClusterNode, ClusterStatus};
+use stead_client::Request;
+use stead_local::{LocalCluster, default_directory};
+use stead_terminal::{CliError, ExitCode, short_id};
 
-use crate::{
-    client::Request,
-    client_flags::Session,
-    error::CliError,
-    exit_code::ExitCode,
-    local::{LocalCluster, default_directory},
-    output::short_id,
-};
+use crate::client_flags::Session;
 
 /// Fetches the status of the cluster.
 ///

@@ -1,8 +1,7 @@
 //! `stead completions`: prints shell completions.
 
 use clap_complete::Shell;
-
-use crate::{error::CliError, output::Screen};
+use stead_terminal::{CliError, Screen};
 
 /// Print shell completions.
 #[derive(Debug, clap::Args)]

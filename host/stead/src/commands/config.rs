@@ -1,13 +1,10 @@
 //! `stead config`: shows all settings.
 
 use serde_json::{Value, json};
+use stead_config::{Setting, Source};
+use stead_terminal::{CliError, Screen, Table};
 
 use super::node::NodeFlags;
-use crate::{
-    config::{self, Setting, Source},
-    error::CliError,
-    output::{Screen, Table},
-};
 
 /// Show all settings, their values and where each value comes from.
 ///
@@ -31,9 +28,9 @@ pub struct Args {
 pub fn run(args: &Args) -> Result<(), CliError> {
     let screen = Screen::new(args.json);
     if args.example {
-        return screen.raw(config::example_file().as_bytes());
+        return screen.raw(stead_config::example_file().as_bytes());
     }
-    let loaded = config::load(&args.node.config_sources())?;
+    let loaded = stead_config::load(&args.node.config_sources())?;
     for warning in &loaded.warnings {
         screen.warning(warning);
     }

@@ -2,13 +2,13 @@
 
 use http::Method;
 use stead_api::DeadLetter;
+use stead_client::{Request, entity_path, path_segment};
+use stead_model::format_timestamp;
+use stead_terminal::{CliError, Table, escape_controls, format_count};
 
 use crate::{
     arguments,
-    client::{Request, entity_path, path_segment},
     client_flags::{ClientFlags, Session},
-    error::CliError,
-    output::{Table, escape_controls, format_count, format_timestamp},
 };
 
 /// List messages whose receivers kept failing, send them again, or drop them.

@@ -3,21 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use stead_api::DeployedType;
+use stead_client::type_path;
+use stead_config::NodeUrl;
 use stead_model::{EntityType, Manifest, Operation, topic};
+use stead_project::{
+    Component, DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, build, deploy,
+    example_calls, fetch_deployed_type, read_component, read_manifest,
+};
+use stead_terminal::{CliError, Screen, escape_controls, format_bytes, text_file::has_extension};
 
 use super::{subscriptions::retention, views};
-use crate::{
-    client::type_path,
-    client_flags::{ClientFlags, Session},
-    config::NodeUrl,
-    error::CliError,
-    output::{Screen, escape_controls, format_bytes},
-    project::{
-        Component, DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, build, deploy,
-        example_calls, fetch_deployed_type, read_component, read_manifest,
-    },
-    text_file::has_extension,
-};
+use crate::client_flags::{ClientFlags, Session};
 
 /// Deploy an entity type, a view or a topic.
 ///

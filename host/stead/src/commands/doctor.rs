@@ -4,12 +4,8 @@ use std::path::Path;
 
 use clap::ValueEnum as _;
 use serde_json::{Value, json};
-
-use crate::{
-    error::CliError,
-    output::Screen,
-    project::{Language, missing_tools},
-};
+use stead_project::{Language, missing_tools};
+use stead_terminal::{CliError, Screen};
 
 /// Check the tools that a language needs, and print the commands that install the missing ones.
 ///

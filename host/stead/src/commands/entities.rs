@@ -1,14 +1,11 @@
 //! `stead entities`: lists the entities of a type.
 
 use serde_json::json;
+use stead_client::{Request, path_segment, type_path};
 use stead_model::EntityType;
+use stead_terminal::{CliError, escape_controls};
 
-use crate::{
-    client::{Request, path_segment, type_path},
-    client_flags::ClientFlags,
-    error::CliError,
-    output::escape_controls,
-};
+use crate::client_flags::ClientFlags;
 
 /// The number of ids per request.
 const PAGE_SIZE: u64 = 1_000;

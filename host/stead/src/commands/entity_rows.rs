@@ -1,8 +1,7 @@
 //! The status of an entity as rows of a table.
 
 use stead_api::EntityStatus;
-
-use crate::output::{Table, format_bytes, format_count};
+use stead_terminal::{Table, format_bytes, format_count};
 
 /// Adds a row for each part of an entity's status.
 pub fn add_entity_rows(table: &mut Table, entity: &EntityStatus) {

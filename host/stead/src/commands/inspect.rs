@@ -1,12 +1,12 @@
 //! `stead inspect`: shows the status of an entity.
 
 use stead_api::EntityStatus;
+use stead_client::entity_path;
 use stead_model::Address;
+use stead_terminal::{CliError, Table};
 
 use super::entity_rows::add_entity_rows;
-use crate::{
-    arguments, client::entity_path, client_flags::ClientFlags, error::CliError, output::Table,
-};
+use crate::{arguments, client_flags::ClientFlags};
 
 /// Show the status of an entity.
 #[derive(Debug, clap::Args)]

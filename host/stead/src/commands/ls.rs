@@ -1,14 +1,11 @@
 //! `stead ls`: lists the deployed entity types.
 
 use stead_api::{DeployedType, VersionInfo};
-use stead_model::{EntityType, Method, Operation};
+use stead_client::type_path;
+use stead_model::{EntityType, Method, Operation, format_timestamp};
+use stead_terminal::{CliError, Table, format_bytes};
 
-use crate::{
-    client::type_path,
-    client_flags::{ClientFlags, Session},
-    error::CliError,
-    output::{Table, format_bytes, format_timestamp},
-};
+use crate::client_flags::{ClientFlags, Session};
 
 /// List the deployed entity types, or show one.
 #[derive(Debug, clap::Args)]

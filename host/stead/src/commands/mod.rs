@@ -1,6 +1,7 @@
 //! The commands, one module each: its flags and what it does.
 
 pub mod backup;
+mod backup_failure;
 pub mod bench;
 pub mod build;
 pub mod call;

@@ -3,12 +3,8 @@
 use std::path::PathBuf;
 
 use serde_json::json;
-
-use crate::{
-    error::CliError,
-    output::Screen,
-    project::{Language, ProjectName, create_project},
-};
+use stead_project::{Language, ProjectName, create_project};
+use stead_terminal::{CliError, Screen};
 
 /// Create an entity project.
 ///

@@ -1,12 +1,9 @@
 //! `stead partitions`: lists the partitions with their leaders and replicas.
 
 use stead_api::{ClusterPartition, ClusterStatus};
+use stead_terminal::{CliError, Table, format_count, short_id};
 
-use crate::{
-    client_flags::ClientFlags,
-    error::CliError,
-    output::{Table, format_count, short_id},
-};
+use crate::client_flags::ClientFlags;
 
 /// List the partitions with their leaders and replicas.
 #[derive(Debug, clap::Args)]

@@ -1,15 +1,12 @@
 //! `stead query`: sends a query to an entity.
 
 use http::{HeaderValue, Method};
+use stead_client::{Request, operation_path, send_with_retries};
 use stead_model::Address;
+use stead_terminal::CliError;
 
 use super::reply::{DEADLINE_MS, print_reply};
-use crate::{
-    arguments,
-    client::{Request, operation_path, send_with_retries},
-    client_flags::ClientFlags,
-    error::CliError,
-};
+use crate::{arguments, client_flags::ClientFlags};
 
 /// Send a query to an entity.
 #[derive(Debug, clap::Args)]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::{HeaderName, header};
 use serde_json::json;
-
-use crate::{client::Response, error::CliError, exact_json::ExactJson, output::Screen};
+use stead_client::Response;
+use stead_terminal::{CliError, ExactJson, Screen};
 
 /// The request header with the caller's deadline in milliseconds.
 pub const DEADLINE_MS: HeaderName = HeaderName::from_static("stead-deadline-ms");

@@ -5,16 +5,12 @@ use futures::TryStreamExt as _;
 use serde_json::json;
 use stead_backup::{PartitionCopy, Repository, RestorePoint, component_path};
 use stead_cluster::{Restore, RestoreError};
+use stead_config::{BackupSection, NodeConfig};
 use stead_model::{FormatLevel, PartitionId, TimestampMs, format_timestamp, parse_timestamp};
 use stead_node::JournalOptions;
+use stead_terminal::{CliError, Screen, count_bar, format_bytes};
 
-use super::node::NodeFlags;
-use crate::{
-    config::{self, BackupSection, NodeConfig},
-    error::CliError,
-    node,
-    output::{Screen, count_bar, format_bytes},
-};
+use super::{backup_failure::BackupFailure, node::NodeFlags};
 
 /// Restore a backup into the data directory of a new node.
 ///
@@ -40,24 +36,24 @@ pub struct Args {
 /// Lists the restore points, or restores one.
 pub async fn run(args: &Args) -> Result<(), CliError> {
     let (screen, settings) =
-        (Screen::new(args.json), config::load(&args.node.config_sources())?.settings);
+        (Screen::new(args.json), stead_config::load(&args.node.config_sources())?.settings);
     if !args.from.contains("://") && !std::path::Path::new(&args.from).is_dir() {
-        return Err(stead_backup::BackupError::NoRestorePoint.into());
+        return Err(BackupFailure::from(stead_backup::BackupError::NoRestorePoint).into());
     }
-    let repository =
-        Repository::open(&args.from, BackupSection::from_settings(&settings).key.as_ref())?;
+    let repository = Repository::open(&args.from, settings.section::<BackupSection>().key.as_ref())
+        .map_err(BackupFailure::from)?;
     repository.warnings.iter().for_each(|warning| screen.warning(warning));
     if args.list {
-        let times: Vec<_> =
-            RestorePoint::list(&repository).await?.into_iter().map(format_timestamp).collect();
+        let points = RestorePoint::list(&repository).await.map_err(BackupFailure::from)?;
+        let times: Vec<_> = points.into_iter().map(format_timestamp).collect();
         return if args.json {
             screen.json(&json!(times))
         } else {
             times.iter().try_for_each(|time| screen.line(time))
         };
     }
-    let (config, point) =
-        (NodeConfig::from_settings(&settings), RestorePoint::latest(&repository, args.at).await?);
+    let config = NodeConfig::from_settings(&settings);
+    let point = RestorePoint::latest(&repository, args.at).await.map_err(BackupFailure::from)?;
     check(&point, &config)?;
     restore(&repository, &point, &config, &screen).await?;
     let (time, bytes) = (format_timestamp(point.time), repository.transferred_bytes());
@@ -98,9 +94,9 @@ async fn restore(
     point: &RestorePoint,
     config: &NodeConfig,
     screen: &Screen,
-) -> Result<(), CliError> {
-    node::make_new_files_private();
-    node::raise_open_files_limit();
+) -> Result<(), BackupFailure> {
+    stead_server::make_new_files_private();
+    stead_server::raise_open_files_limit();
     let options = JournalOptions {
         partitions: config.partitions(),
         segment_bytes: config.journal.segment_size.0,
@@ -126,7 +122,7 @@ async fn restore_partition(
     restore: &Restore,
     partition: PartitionId,
     copy: &PartitionCopy,
-) -> Result<(), CliError> {
+) -> Result<(), BackupFailure> {
     let mut import = restore.journal.import_store(partition).map_err(RestoreError::from)?;
     let mut chunks = repository.get_all::<Bytes>(copy.chunk_paths(partition).collect());
     while let Some(chunk) = chunks.try_next().await? {

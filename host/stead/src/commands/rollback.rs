@@ -3,15 +3,12 @@
 use http::Method;
 use serde_json::json;
 use stead_api::{DeployedType, VersionInfo};
+use stead_client::{Request, type_path};
 use stead_model::{EntityType, TypeVersion};
+use stead_project::{fetch_versions, print_warnings};
+use stead_terminal::{CliError, ExitCode};
 
-use crate::{
-    client::{Request, type_path},
-    client_flags::ClientFlags,
-    error::CliError,
-    exit_code::ExitCode,
-    project::{fetch_versions, print_warnings},
-};
+use crate::client_flags::ClientFlags;
 
 /// Return to an earlier version of an entity type.
 #[derive(Debug, clap::Args)]

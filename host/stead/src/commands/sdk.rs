@@ -3,12 +3,8 @@
 use std::path::PathBuf;
 
 use serde_json::json;
-
-use crate::{
-    error::CliError,
-    output::{Screen, Table},
-    project::{FileAction, FileChange, SdkUpdate},
-};
+use stead_project::{FileAction, FileChange, SdkUpdate};
+use stead_terminal::{CliError, Screen, Table};
 
 /// Update a project's copy of the SDK.
 #[derive(Debug, clap::Args)]

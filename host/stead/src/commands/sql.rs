@@ -7,16 +7,12 @@ use serde::{
     de::{MapAccess, Visitor},
 };
 use serde_json::json;
+use stead_client::Request;
 use stead_model::ViewName;
+use stead_terminal::{CliError, ExactJson, Table, format_count};
 
 use super::views;
-use crate::{
-    client::Request,
-    client_flags::ClientFlags,
-    error::CliError,
-    exact_json::ExactJson,
-    output::{Table, format_count},
-};
+use crate::client_flags::ClientFlags;
 
 /// Query a view with SQL.
 #[derive(Debug, clap::Args)]

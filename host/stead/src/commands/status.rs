@@ -1,12 +1,10 @@
 //! `stead status`: shows the status of a node.
 
 use stead_api::NodeStatus;
+use stead_model::format_timestamp;
+use stead_terminal::{CliError, Table, format_bytes, format_count};
 
-use crate::{
-    client_flags::ClientFlags,
-    error::CliError,
-    output::{Table, format_bytes, format_count, format_timestamp},
-};
+use crate::client_flags::ClientFlags;
 
 /// Show the status of a node.
 ///

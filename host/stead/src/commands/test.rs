@@ -3,14 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
+use stead_cases::{Case, CaseFailure};
 use stead_model::EntityType;
-
-use crate::{
-    cases::{self, Case, CaseFailure},
-    error::CliError,
-    output::{Screen, escape_controls, spinner},
-    project::{MANIFEST_FILE, Project, build, read_component, read_manifest},
-};
+use stead_project::{MANIFEST_FILE, Project, build, read_component, read_manifest};
+use stead_terminal::{CliError, Screen, escape_controls, spinner};
 
 /// Build a project, and run its test cases in the sandbox.
 ///
@@ -43,7 +39,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let (screen, is_component) = (Screen::new(args.json), args.path.is_file());
     let directory = args.path.parent().filter(|_| is_component).unwrap_or(&args.path);
     let mut cases =
-        cases::read(&args.cases.clone().unwrap_or_else(|| directory.join("cases.json")))?;
+        stead_cases::read(&args.cases.clone().unwrap_or_else(|| directory.join("cases.json")))?;
     cases.retain(|case| case.name.contains(args.filter.as_deref().unwrap_or_default()));
     if cases.is_empty() {
         return Err(CliError::usage("there is no case to run"));
@@ -58,7 +54,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         .or_else(|| Some(std::env::home_dir()?.join(".cache/stead/compiled")));
     let progress = spinner(&screen, "compiling the component");
     let results =
-        cases::run(&read_component(&path)?.bytes, &entity_type(directory)?, cache, &cases)?;
+        stead_cases::run(&read_component(&path)?.bytes, &entity_type(directory)?, cache, &cases)?;
     drop(progress);
     report(&cases, &results, &screen)
 }

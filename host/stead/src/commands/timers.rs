@@ -2,15 +2,11 @@
 
 use http::Method;
 use stead_api::TimerReport;
-use stead_model::Address;
+use stead_client::{Request, entity_path, path_segment};
+use stead_model::{Address, format_timestamp};
+use stead_terminal::{CliError, Table, escape_controls};
 
-use crate::{
-    arguments,
-    client::{Request, entity_path, path_segment},
-    client_flags::ClientFlags,
-    error::CliError,
-    output::{Table, escape_controls, format_timestamp},
-};
+use crate::{arguments, client_flags::ClientFlags};
 
 /// List the timers of an entity, or cancel one.
 #[derive(Debug, clap::Args)]

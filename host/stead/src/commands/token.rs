@@ -4,12 +4,8 @@ use std::{path::PathBuf, time::Duration};
 
 use serde_json::json;
 use stead_auth::{OperatorToken, Role};
-
-use crate::{
-    config::{self, ConfigSources, NodeConfig, duration},
-    error::CliError,
-    output::Screen,
-};
+use stead_config::{ConfigSources, NodeConfig, duration};
+use stead_terminal::{CliError, Screen};
 
 /// Create a token for the admin API.
 ///
@@ -35,7 +31,7 @@ pub struct Args {
 
 /// Signs a token and prints it.
 pub fn run(args: &Args) -> Result<(), CliError> {
-    let loaded = config::load(&ConfigSources::from_process(args.config.clone(), Vec::new()))?;
+    let loaded = stead_config::load(&ConfigSources::from_process(args.config.clone(), Vec::new()))?;
     let secret = NodeConfig::from_settings(&loaded.settings).cluster.secret;
     let secret = secret.ok_or_else(|| {
         CliError::usage("cluster.secret is not set")

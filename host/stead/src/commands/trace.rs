@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use stead_api::{EntityTimer, PendingRequest, SenderKind, TracedCommand};
+use stead_client::{Request, path_segment};
+use stead_model::format_timestamp;
+use stead_terminal::{CliError, escape_controls};
 
-use crate::{
-    client::{Request, path_segment},
-    client_flags::ClientFlags,
-    error::CliError,
-    output::{escape_controls, format_timestamp},
-};
+use crate::client_flags::ClientFlags;
 
 /// The deepest indentation. A chain of messages can be much longer.
 const DEPTH_MAX: usize = 20;

@@ -2,14 +2,12 @@
 
 use serde_json::json;
 use stead_api::DeployedType;
+use stead_client::{Request, type_path};
 use stead_model::EntityType;
 use stead_schemas::{Interface, clients};
+use stead_terminal::CliError;
 
-use crate::{
-    client::{Request, type_path},
-    client_flags::ClientFlags,
-    error::CliError,
-};
+use crate::client_flags::ClientFlags;
 
 /// Print a typed HTTP client for a deployed type.
 #[derive(Debug, clap::Args)]

@@ -2,13 +2,11 @@
 
 use http::Method;
 use serde_json::json;
+use stead_client::{Request, type_path};
 use stead_model::EntityType;
+use stead_terminal::CliError;
 
-use crate::{
-    client::{Request, type_path},
-    client_flags::ClientFlags,
-    error::CliError,
-};
+use crate::client_flags::ClientFlags;
 
 /// Stop serving an entity type; the events of its entities are kept.
 ///

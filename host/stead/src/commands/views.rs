@@ -5,16 +5,15 @@ use std::{path::Path, time::Duration};
 use http::{HeaderValue, Method};
 use serde::Deserialize;
 use stead_api::{ViewState, ViewStatus};
+use stead_client::Request;
 use stead_model::{SequenceNumber, ViewName};
-use tokio::time::Instant;
-
-use crate::{
-    client::Request,
-    client_flags::{ClientFlags, Session},
-    error::CliError,
-    output::{Screen, Table, escape_controls, format_count, spinner},
+use stead_terminal::{
+    CliError, Screen, Table, escape_controls, format_count, spinner,
     text_file::{invisible_mistake, read_text},
 };
+use tokio::time::Instant;
+
+use crate::client_flags::{ClientFlags, Session};
 
 /// Bounds memory; the node's own limit is lower.
 const FILE_BYTES_MAX: u64 = 64 << 20;

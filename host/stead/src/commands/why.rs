@@ -1,16 +1,12 @@
 //! `stead why`: shows on which nodes an entity is, and why.
 
 use stead_api::{ClusterPartition, ClusterStatus, EntityStatus, NodeLiveness};
-use stead_model::Address;
+use stead_client::{Request, entity_path, type_path};
+use stead_model::{Address, format_timestamp};
+use stead_terminal::{CliError, Table, format_count, list_nodes, short_id};
 
 use super::entity_rows::add_entity_rows;
-use crate::{
-    arguments,
-    client::{Request, entity_path, type_path},
-    client_flags::ClientFlags,
-    error::CliError,
-    output::{Table, format_count, format_timestamp, list_nodes, short_id},
-};
+use crate::{arguments, client_flags::ClientFlags};
 
 /// Show on which nodes an entity is, and why.
 #[derive(Debug, clap::Args)]

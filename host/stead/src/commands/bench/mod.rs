@@ -10,25 +10,20 @@ use std::{
     time::Duration,
 };
 
+use stead_client::path_segment;
+use stead_config::{NodeUrl, duration};
+use stead_load::{
+    EchoServer, FsyncReport, LoadReport, Operation, Plan, Progress, Target, Template, measure_fsync,
+};
 use stead_model::EntityType;
+use stead_server::raise_open_files_limit;
+use stead_terminal::{CliError, ExitCode, Screen, spinner};
 
 use self::{
     node_usage::{CounterSample, NodeUsage},
     report::{BenchReport, EntityReport, describe_failures},
 };
-use crate::{
-    client::path_segment,
-    client_flags::{ClientFlags, Session},
-    config::{NodeUrl, duration},
-    error::CliError,
-    exit_code::ExitCode,
-    load::{
-        self, EchoServer, FsyncReport, LoadReport, Operation, Plan, Progress, Target, Template,
-        measure_fsync,
-    },
-    node::raise_open_files_limit,
-    output::{Screen, spinner},
-};
+use crate::client_flags::{ClientFlags, Session};
 
 /// Measure throughput and latency of an entity type.
 ///
@@ -97,7 +92,7 @@ pub struct Args {
 /// Measures one after the other and prints all results.
 pub fn run(args: &Args) -> Result<(), CliError> {
     if args.serve_echo {
-        return load::run_echo_server();
+        return stead_load::run_echo_server();
     }
     raise_open_files_limit();
     let session = args.client.open()?;
@@ -187,7 +182,7 @@ fn prepare_entities(
     };
     let operation = operation_on(args, &session.settings.ingress, name, "POST", command, body);
     let _spinner = spinner(&session.screen, &format!("sending {command} to every entity"));
-    let report = load::run_once_per_entity(plan(args, target.clone(), operation))
+    let report = stead_load::run_once_per_entity(plan(args, target.clone(), operation))
         .map_err(|error| unreachable(target, &error))?;
     if report.failed() > 0 || report.succeeded == 0 {
         let succeeded = report.succeeded;
@@ -238,7 +233,7 @@ fn measure(
     let total = (plan.warmup + plan.duration).as_secs();
     let spinner = spinner(screen, &format!("measuring {subject}"));
     let target = plan.target.clone();
-    let report = load::run(plan, |progress| match progress {
+    let report = stead_load::run(plan, |progress| match progress {
         Progress::Elapsed(elapsed) => {
             spinner.set_message(format!("measuring {subject}, {} of {total} s", elapsed.as_secs()));
         }

@@ -7,13 +7,10 @@ use std::{
 
 use serde::Serialize;
 use stead_api::NodeCounters;
+use stead_client::{Client, Request};
+use stead_terminal::{CliError, short_id};
 
-use crate::{
-    client::{Client, Request},
-    error::CliError,
-    output::short_id,
-    runtime,
-};
+use crate::runtime;
 
 /// How long the nodes may take to report their counters. The load continues meanwhile.
 const COUNTERS_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,14 +1,11 @@
 //! The results of `stead bench`, as a table and as JSON.
 
 use serde_json::{Map, Value, json};
+use stead_config::duration;
+use stead_load::{FsyncReport, LatencySummary, LoadReport};
+use stead_terminal::{CliError, Screen, Table, format_count, short_id};
 
 use super::{Args, node_usage::NodeUsage};
-use crate::{
-    config::duration,
-    error::CliError,
-    load::{FsyncReport, LatencySummary, LoadReport},
-    output::{Screen, Table, format_count, short_id},
-};
 
 /// The results for an entity type.
 pub struct EntityReport {

@@ -7,12 +7,8 @@ mod target;
 use std::path::PathBuf;
 
 use serde_json::json;
-
-use crate::{
-    error::CliError,
-    local::{LocalCluster, LocalNode, default_directory},
-    output::Screen,
-};
+use stead_local::{LocalCluster, LocalNode, default_directory};
+use stead_terminal::{CliError, Screen};
 
 /// Inject faults into the cluster that `stead up` runs.
 ///

@@ -5,15 +5,11 @@ use std::collections::BTreeSet;
 
 use http::Method;
 use serde_json::json;
+use stead_client::Request;
+use stead_local::{LocalCluster, LocalNode, ProcessState};
+use stead_terminal::{CliError, ExitCode, list_nodes};
 
 use super::ChaosReport;
-use crate::{
-    client::Request,
-    error::CliError,
-    exit_code::ExitCode,
-    local::{LocalCluster, LocalNode, ProcessState},
-    output::list_nodes,
-};
 
 /// Cut nodes off from all other nodes.
 ///

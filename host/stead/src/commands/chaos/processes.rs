@@ -6,14 +6,11 @@ use std::{
 };
 
 use rustix::process::Signal;
+use stead_client::Request;
+use stead_local::{LocalCluster, LocalNode, ProcessState, is_start_requested, request_start};
+use stead_terminal::{CliError, ExitCode};
 
 use super::ChaosReport;
-use crate::{
-    client::Request,
-    error::CliError,
-    exit_code::ExitCode,
-    local::{LocalCluster, LocalNode, ProcessState, is_start_requested, request_start},
-};
 
 /// How long a killed process may take to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);

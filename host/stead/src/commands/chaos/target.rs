@@ -1,15 +1,12 @@
 //! Selects the node for a fault.
 
 use stead_api::ClusterStatus;
+use stead_client::Request;
+use stead_local::{LocalCluster, LocalNode, ProcessState};
 use stead_model::PartitionCount;
+use stead_terminal::{CliError, ExitCode};
 
-use crate::{
-    arguments,
-    client::Request,
-    error::CliError,
-    exit_code::ExitCode,
-    local::{LocalCluster, LocalNode, ProcessState},
-};
+use crate::arguments;
 
 const LEADER_OF: &str = "leader-of";
 

@@ -2,8 +2,10 @@
 
 use http::Method;
 use stead_api::CreatedCluster;
+use stead_client::Request;
+use stead_terminal::{CliError, spinner};
 
-use crate::{client::Request, client_flags::ClientFlags, error::CliError, output::spinner};
+use crate::client_flags::ClientFlags;
 
 /// Longer than the node tries, so that the node's reason arrives.
 const TIMEOUT_MIN: std::time::Duration = std::time::Duration::from_secs(30);

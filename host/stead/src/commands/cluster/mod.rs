@@ -5,7 +5,7 @@ mod recover;
 mod status;
 mod warnings;
 
-use crate::error::CliError;
+use stead_terminal::CliError;
 
 /// Create the cluster, show its status, or recover from a lost majority.
 #[derive(Debug, clap::Args)]

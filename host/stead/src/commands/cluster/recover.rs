@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use http::Method;
 use stead_api::{QuorumRecoveryReport, QuorumRecoveryRequest, ReplicaLog};
+use stead_client::Request;
 use stead_model::NodeId;
+use stead_terminal::{CliError, Screen, Table, format_count, list_nodes, short_id};
 
 use crate::{
-    client::Request,
     client_flags::ClientFlags,
     commands::cluster_nodes::{fetch_cluster_status, find_node},
-    error::CliError,
-    output::{Screen, Table, format_count, list_nodes, short_id},
 };
 
 /// Recover partitions whose majority is lost for good.

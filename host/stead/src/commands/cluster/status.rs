@@ -3,13 +3,10 @@
 use std::{io::IsTerminal as _, time::Duration};
 
 use stead_api::{ClusterNode, ClusterStatus, NodeLiveness, ReplicaMove};
+use stead_terminal::{CliError, Screen, Table, format_count, short_id};
 
 use super::warnings::print_warnings;
-use crate::{
-    client_flags::ClientFlags,
-    error::CliError,
-    output::{Screen, Table, format_count, short_id},
-};
+use crate::client_flags::ClientFlags;
 
 /// The time between two updates with `--watch`.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use stead_api::{ClusterNode, ClusterStatus, NodeLiveness};
-use stead_model::TimestampMs;
-
-use crate::output::{Screen, format_count, format_timestamp, short_id};
+use stead_model::{TimestampMs, format_timestamp};
+use stead_terminal::{Screen, format_count, short_id};
 
 /// Prints a warning for each problem in the status.
 pub fn print_warnings(screen: &Screen, status: &ClusterStatus) {

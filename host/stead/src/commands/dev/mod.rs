@@ -4,20 +4,15 @@ mod settings;
 
 use std::path::PathBuf;
 
-use tokio::{sync::oneshot, task::JoinHandle};
-
-use crate::{
-    client::Client,
-    config::{ByteSize, NodeConfig, NodeUrl},
-    error::CliError,
-    exit_code::ExitCode,
-    node::{self, NodeAddresses, Shutdown},
-    output::{Screen, escape_controls},
-    project::{
-        DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, SourceWatcher, build, deploy,
-        example_calls, read_component, read_manifest,
-    },
+use stead_client::Client;
+use stead_config::{ByteSize, NodeConfig, NodeUrl};
+use stead_project::{
+    DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, SourceWatcher, build, deploy,
+    example_calls, read_component, read_manifest,
 };
+use stead_server::{NodeAddresses, Shutdown};
+use stead_terminal::{CliError, ExitCode, Screen, escape_controls};
+use tokio::{sync::oneshot, task::JoinHandle};
 
 /// Run a temporary node that rebuilds and redeploys a project on every change.
 ///
@@ -61,8 +56,8 @@ pub fn run(args: &Args) -> Result<(), CliError> {
     };
     let config =
         settings::node_config(args, temporary.as_ref().map(tempfile::TempDir::path), &screen)?;
-    node::logging::init(&config.log);
-    let result = node::runtime(&config)?.block_on(develop(args, &project, config, &screen));
+    stead_server::logging::init(&config.log);
+    let result = stead_server::runtime(&config)?.block_on(develop(args, &project, config, &screen));
     // The node has closed its stores by now.
     if let Some(directory) = temporary
         && let Err(error) = directory.close()
@@ -114,7 +109,7 @@ async fn start_node(
     shutdown: Shutdown,
 ) -> Result<(NodeTask, NodeAddresses), CliError> {
     let (sender, receiver) = oneshot::channel();
-    let node = tokio::spawn(node::run_until(config, shutdown, move |addresses| {
+    let node = tokio::spawn(stead_server::run_until(config, shutdown, move |addresses| {
         let _ = sender.send(addresses);
     }));
     match receiver.await {

@@ -5,13 +5,10 @@ use std::{
     path::Path,
 };
 
+use stead_config::{ConfigSources, LogFilter, NodeConfig, Override};
+use stead_terminal::{CliError, Screen, describe_busy_port};
+
 use super::Args;
-use crate::{
-    config::{self, ConfigSources, LogFilter, NodeConfig, Override},
-    error::CliError,
-    node::describe_busy_port,
-    output::Screen,
-};
 
 /// Shows warnings, and everything that entity code logs.
 const LOG_FILTER: &str = "warn,stead::guest=trace,stead::audit=off";
@@ -36,7 +33,7 @@ pub fn node_config(
     let data = Override { name: "node.data".into(), value: data, flag: "--keep".into() };
     let set = args.set.iter().map(|argument| Override::from_set_flag(argument));
     let overrides = std::iter::once(data).chain(set).chain(flags).collect();
-    let loaded = config::load(&ConfigSources::from_process(None, overrides))?;
+    let loaded = stead_config::load(&ConfigSources::from_process(None, overrides))?;
     let mut config = NodeConfig::from_settings(&loaded.settings);
     if loaded.settings.is_default("log", "filter") {
         config.log.filter = LogFilter(LOG_FILTER.into());

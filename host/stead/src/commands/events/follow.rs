@@ -6,16 +6,12 @@ use std::{
 };
 
 use serde::Deserialize;
+use stead_client::{Problem, Request, entity_path};
+use stead_model::format_timestamp;
+use stead_terminal::{CliError, ExactJson, ExitCode, escape_controls};
 
 use super::{Args, EventView};
-use crate::{
-    client::{Problem, Request, entity_path},
-    client_flags::Session,
-    error::CliError,
-    exact_json::ExactJson,
-    exit_code::ExitCode,
-    output::{escape_controls, format_timestamp},
-};
+use crate::client_flags::Session;
 
 /// How long to try to reconnect, for example while the node restarts.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use stead_client::{Request, entity_path};
+use stead_model::format_timestamp;
+use stead_terminal::{CliError, ExactJson, Table};
+
 use super::{Args, EventView};
-use crate::{
-    client::{Request, entity_path},
-    client_flags::Session,
-    error::CliError,
-    exact_json::ExactJson,
-    output::{Table, format_timestamp},
-};
+use crate::client_flags::Session;
 
 /// The number of events per request.
 const PAGE_SIZE: u64 = 1_000;

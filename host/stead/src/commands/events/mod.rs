@@ -6,11 +6,9 @@ mod list;
 use serde::Deserialize;
 use stead_api::{Cause, SenderKind};
 use stead_model::{Address, TimestampMs};
+use stead_terminal::{CliError, ExactJson, escape_controls};
 
-use crate::{
-    arguments, client_flags::ClientFlags, error::CliError, exact_json::ExactJson,
-    output::escape_controls,
-};
+use crate::{arguments, client_flags::ClientFlags};
 
 /// Show the events of an entity.
 #[derive(Debug, clap::Args)]

@@ -5,14 +5,12 @@ use std::time::Duration;
 use http::Method;
 use serde_json::json;
 use stead_api::{ClusterNode, DrainResponse, NodeLiveness};
+use stead_client::Request;
+use stead_terminal::{CliError, ExitCode, count_bar, format_count, short_id};
 
 use crate::{
-    client::Request,
     client_flags::{ClientFlags, Session},
     commands::cluster_nodes::{fetch_cluster_status, find_node},
-    error::CliError,
-    exit_code::ExitCode,
-    output::{count_bar, format_count, short_id},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);

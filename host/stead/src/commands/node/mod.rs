@@ -4,11 +4,10 @@ mod drain;
 
 use std::path::PathBuf;
 
-use crate::{
-    config::{self, ConfigSources, NodeConfig, Override},
-    error::CliError,
-    node, runtime,
-};
+use stead_config::{ConfigSources, NodeConfig, Override};
+use stead_terminal::CliError;
+
+use crate::runtime;
 
 /// Run a node until SIGTERM or SIGINT.
 ///
@@ -97,13 +96,13 @@ pub fn run(args: &Args) -> Result<(), CliError> {
         return runtime::block_on(drain::run(args));
     }
     if let Some(parent) = args.exit_with_parent {
-        node::exit_with_parent(parent)?;
+        stead_server::exit_with_parent(parent)?;
     }
-    let loaded = config::load(&args.flags.config_sources())?;
+    let loaded = stead_config::load(&args.flags.config_sources())?;
     let config = NodeConfig::from_settings(&loaded.settings);
-    node::logging::init(&config.log);
+    stead_server::logging::init(&config.log);
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
-    node::run(config)
+    stead_server::run(config)
 }

@@ -2,15 +2,12 @@
 
 use http::Method;
 use serde_json::json;
+use stead_client::{Request, entity_path, path_segment, type_path};
 use stead_model::{Address, EntityId, EntityType};
+use stead_terminal::{CliError, escape_controls, format_count, spinner};
 
 use super::Target;
-use crate::{
-    client::{Request, entity_path, path_segment, type_path},
-    client_flags::Session,
-    error::CliError,
-    output::{escape_controls, format_count, spinner},
-};
+use crate::client_flags::Session;
 
 /// The most entities that the result names. It counts all.
 const LISTED_MAX: usize = 100;

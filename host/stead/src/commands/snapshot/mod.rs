@@ -3,16 +3,11 @@
 mod discard;
 
 use http::Method;
-use stead_model::{Address, EntityType, TimestampMs};
+use stead_client::{Request, entity_path};
+use stead_model::{Address, EntityType, TimestampMs, format_timestamp};
+use stead_terminal::{CliError, ExactJson};
 
-use crate::{
-    arguments,
-    client::{Request, entity_path},
-    client_flags::ClientFlags,
-    error::CliError,
-    exact_json::ExactJson,
-    output::format_timestamp,
-};
+use crate::{arguments, client_flags::ClientFlags};
 
 /// Show the newest snapshot of an entity, take one, or discard snapshots.
 #[derive(Debug, clap::Args)]

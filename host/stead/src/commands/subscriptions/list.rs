@@ -3,16 +3,12 @@
 use stead_api::{
     DeployError, ProblemCount, SubscriptionProblems, SubscriptionReport, SubscriptionStatus,
 };
-use stead_model::SubscriptionId;
+use stead_client::Request;
+use stead_model::{SubscriptionId, format_timestamp};
+use stead_terminal::{CliError, ExitCode, Table, escape_controls, format_count};
 
 use super::retention;
-use crate::{
-    client::Request,
-    client_flags::Session,
-    error::CliError,
-    exit_code::ExitCode,
-    output::{Table, escape_controls, format_count, format_timestamp},
-};
+use crate::client_flags::Session;
 
 #[derive(serde::Deserialize)]
 struct SubscriptionList {

@@ -4,14 +4,11 @@ mod list;
 pub mod retention;
 
 use http::Method;
-use stead_model::{EntityType, SubscriptionId, TimestampMs, parse_timestamp};
+use stead_client::{Request, path_segment};
+use stead_model::{EntityType, SubscriptionId, TimestampMs, format_timestamp, parse_timestamp};
+use stead_terminal::CliError;
 
-use crate::{
-    client::{Request, path_segment},
-    client_flags::{ClientFlags, Session},
-    error::CliError,
-    output::format_timestamp,
-};
+use crate::client_flags::{ClientFlags, Session};
 
 /// List or change subscriptions, webhooks and consumer groups.
 #[derive(Debug, clap::Args)]

@@ -9,17 +9,14 @@ use std::{
 
 use serde_json::json;
 use stead_api::{ClusterStatus, NodeStatus};
-use stead_model::TimestampMs;
+use stead_client::Request;
+use stead_config::{ConfigSources, NodeConfig, Override};
+use stead_local::{LocalNode, Supervisor, default_directory};
+use stead_model::{TimestampMs, format_timestamp};
+use stead_server::{Shutdown, check_memory};
+use stead_terminal::{CliError, Screen, Table, count_bar, describe_busy_port, short_id, spinner};
 
 use self::replication::{is_fully_replicated, show_progress};
-use crate::{
-    client::Request,
-    config::{self, ConfigSources, NodeConfig, Override},
-    error::CliError,
-    local::{LocalNode, Supervisor, default_directory},
-    node::{Shutdown, check_memory, describe_busy_port},
-    output::{Screen, Table, count_bar, format_timestamp, short_id, spinner},
-};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long all nodes may take to become ready.
@@ -83,7 +80,7 @@ fn check_memory_settings(args: &Args, nodes: usize, screen: &Screen) -> Result<(
     let settings = std::iter::once(&shared).chain(&args.set);
     let overrides = settings.map(|setting| Override::from_set_flag(setting)).collect();
     // The nodes report invalid settings, and this command shows the end of their log.
-    let Ok(loaded) = config::load(&ConfigSources::from_process(None, overrides)) else {
+    let Ok(loaded) = stead_config::load(&ConfigSources::from_process(None, overrides)) else {
         return Ok(());
     };
     if let Some(warning) = check_memory(&NodeConfig::from_settings(&loaded.settings))? {

@@ -1,8 +1,7 @@
 //! Progress of the initial replication of a cluster.
 
 use stead_api::{ClusterStatus, NodeLiveness};
-
-use crate::output::Progress;
+use stead_terminal::Progress;
 
 /// The cluster counts as balanced up to this difference in the number of leaders per node.
 /// One node also leads the metadata partition.

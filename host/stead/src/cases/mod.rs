@@ -1,9 +1,0 @@
-//! Test cases for components in any language: their format, and how they run in the sandbox.
-
-mod case;
-mod expectation;
-mod runner;
-
-pub use case::{Case, read};
-pub use expectation::CaseFailure;
-pub use runner::run;
