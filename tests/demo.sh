@@ -16,7 +16,7 @@ if [ -n "$stead" ]; then
     cargo build --workspace --example demo --locked
     target=${CARGO_TARGET_DIR:-$PWD/target}/debug
 else
-    cargo build --release -p stead -p stead-tests --bin stead --example demo --locked
+    cargo build --release -p stead -p stead-demo --bin stead --example demo --locked
     target=${CARGO_TARGET_DIR:-$PWD/target}/release
     stead=$target/stead
 fi

@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 ROOT = Path(__file__).resolve().parent.parent
 GENERATED = {".git", "target", "node_modules", "__pycache__", "data", ".stead-up"}
-SOURCE_DIRECTORIES = ("deploy", "docs", "guest-sdk", "host", "samples", "tests", "wit")
+SOURCE_DIRECTORIES = ("benchmarks", "deploy", "docs", "guest-sdk", "host", "samples", "tests", "wit")
 INDEXES = ("README.md", "docs/internals/README.md")
 MANIFEST_TYPES = {
     "manifest": ("Manifest", "SnapshotPolicy", "Retention", "Route"),

@@ -7,7 +7,7 @@ source "$(dirname "$0")/common.sh"
 cargo package --manifest-path "$checkout/Cargo.toml" --workspace --locked --allow-dirty --no-verify --quiet --target-dir target
 mkdir crates
 for crate in target/package/*.crate; do tar --extract --file "$crate" --directory crates; done
-rm -r crates/stead-{tests,simulation,power-loss,guest-builder}-*
+rm -r crates/stead-{benchmarks,demo,tests,simulation,power-loss,guest-builder}-*
 set +x
 
 diff --recursive --exclude __pycache__ --exclude node_modules --exclude '.*_cache' "$checkout/host/project/sdks" crates/stead-project-*/sdks

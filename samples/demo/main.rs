@@ -7,7 +7,7 @@
 //! ```sh
 //! stead up --data DIR &
 //! stead deploy …/stead_sample_cart.wasm --manifest samples/cart/entity.toml
-//! cargo run --release -p stead-tests --example demo -- DIR
+//! cargo run --release -p stead-demo --example demo -- DIR
 //! ```
 
 use std::{

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Compares the throughput of one node with that of an earlier revision.
 
-    python3 tests/comparison/revisions.py REVISION [--rounds 60]
-    python3 tests/comparison/revisions.py --program OLD_STEAD    # one that is built already
+    python3 benchmarks/comparison/revisions.py REVISION [--rounds 60]
+    python3 benchmarks/comparison/revisions.py --program OLD_STEAD    # one that is built already
 
 Both nodes run at the same time and get short bursts of load in turns, in random order. So changes of
 the machine's speed concern both alike, and differences of two percent can be seen.

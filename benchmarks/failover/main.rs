@@ -10,9 +10,9 @@
 //!
 //! ```sh
 //! cargo build --release -p stead
-//! cargo run --release -p stead-tests --example failover -- 10
-//! cargo run --release -p stead-tests --example failover -- 50 SIGTERM SIGKILL
-//! cargo run --release -p stead-tests --example failover -- replay 3
+//! cargo run --release -p stead-benchmarks --example failover -- 10
+//! cargo run --release -p stead-benchmarks --example failover -- 50 SIGTERM SIGKILL
+//! cargo run --release -p stead-benchmarks --example failover -- replay 3
 //! ```
 //!
 //! The number is the number of faults of each kind. The kinds can be named. `none` shows how long

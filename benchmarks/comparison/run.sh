@@ -2,16 +2,16 @@
 # Measures the throughput of Stead, of Apache Pekko with PostgreSQL, and of an HTTP server without
 # entities and disk, in turns. BENCHMARKS.md has the results.
 #
-#     bash tests/comparison/run.sh                      two rounds, about 15 minutes after the build
-#     ROUNDS=1 bash tests/comparison/run.sh stead-one   one part: stead-one, stead-three, pekko-one,
+#     bash benchmarks/comparison/run.sh                      two rounds, about 15 minutes after the build
+#     ROUNDS=1 bash benchmarks/comparison/run.sh stead-one   one part: stead-one, stead-three, pekko-one,
 #                                                       pekko-three or axum
-#     NO_BUILD=1 bash tests/comparison/run.sh           uses the programs in target/release
+#     NO_BUILD=1 bash benchmarks/comparison/run.sh           uses the programs in target/release
 #
 # Needs curl and wrk; for Pekko also a JDK 17, Maven, PostgreSQL, unzip, and root to run PostgreSQL as its
 # own user. Debian: apt-get install curl wrk openjdk-17-jdk-headless maven postgresql unzip
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-here=$PWD/tests/comparison
+here=$PWD/benchmarks/comparison
 export POSTGRES_PORT=25432
 
 scratch=$(mktemp -d)
@@ -82,7 +82,7 @@ measure_all() {
 build_stead() {
     rustup --quiet target add wasm32-wasip2
     [[ -n ${NO_BUILD:-} ]] ||
-        cargo build --release --locked --quiet --package stead --bins --package stead-tests --example echo_server
+        cargo build --release --locked --quiet --package stead --bins --package stead-benchmarks --example echo_server
     stead=$PWD/target/release/stead
     (cd "$scratch" && "$stead" new counter >/dev/null)
     (cd "$scratch/counter" && cargo build --release --quiet --target wasm32-wasip2)

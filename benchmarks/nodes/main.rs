@@ -1,6 +1,6 @@
 //! Benchmarks of whole nodes, each with a reference.
 //!
-//!     cargo run --release -p stead-tests --example bench -- [--quick] [NAME...]
+//!     cargo run --release -p stead-benchmarks --example nodes -- [--quick] [NAME...]
 //!
 //! The machine may be shared, and an fsync may take between 0.1 and 4 ms. So a benchmark and
 //! its reference run alternately, in short slices. A ratio is the median of the slices' ratios.

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Runs the benchmarks of BENCHMARKS.md.
 #
-#     bash tests/bench.sh                       all
-#     bash tests/bench.sh --quick               all with fewer measurements, about three minutes
-#     bash tests/bench.sh guest log hot-entity  some
+#     bash benchmarks/run.sh                       all
+#     bash benchmarks/run.sh --quick               all with fewer measurements, about three minutes
+#     bash benchmarks/run.sh guest log hot-entity  some
 #
 # Names: guest, log, apply, ingress, one-client, many-clients, hot-entity, looping-guest, messages,
 # paused-receiver, timers, subscriptions, views, followers, replay, memory, recovery, cluster, tls.
@@ -44,5 +44,5 @@ for part in ${parts[@]+"${parts[@]}"}; do
 done
 if [[ -n $all || ${#nodes[@]} -gt 0 ]]; then
     printf '\n== whole nodes\n'
-    example stead-tests bench ${quick[@]+"${quick[@]}"} ${nodes[@]+"${nodes[@]}"}
+    example stead-benchmarks nodes ${quick[@]+"${quick[@]}"} ${nodes[@]+"${nodes[@]}"}
 fi
