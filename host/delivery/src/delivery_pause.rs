@@ -2,7 +2,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// A pause ends by itself, because the node that requested it may fail.
@@ -16,7 +16,7 @@ pub struct DeliveryPause(Mutex<Option<(u64, Range<Instant>)>>);
 impl DeliveryPause {
     /// Returns whether a pause begins. After a pause, deliveries run for at least as long, so backups can't stop them.
     pub fn begin(&self, id: u64) -> bool {
-        let (mut latest, now) = (self.latest(), Instant::now());
+        let (mut latest, now) = (self.0.lock(), Instant::now());
         let is_allowed =
             latest.as_ref().is_none_or(|(_, time)| now >= time.end + (time.end - time.start));
         if is_allowed {
@@ -27,7 +27,7 @@ impl DeliveryPause {
 
     /// Returns whether the pause has lasted until now.
     pub fn end(&self, id: u64) -> bool {
-        match (&mut *self.latest(), Instant::now()) {
+        match (&mut *self.0.lock(), Instant::now()) {
             (Some((latest, time)), now) if *latest == id && now < time.end => {
                 time.end = now;
                 true
@@ -45,13 +45,9 @@ impl DeliveryPause {
     }
 
     async fn wait(&self) {
-        while self.latest().as_ref().is_some_and(|(_, time)| Instant::now() < time.end) {
+        while self.0.lock().as_ref().is_some_and(|(_, time)| Instant::now() < time.end) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-    }
-
-    fn latest(&self) -> MutexGuard<'_, Option<(u64, Range<Instant>)>> {
-        self.0.lock()
     }
 }
 

@@ -5,11 +5,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_api::{AckId, Acknowledgement, LeasedEvent};
 use stead_consensus::Consensus;
-use stead_model::{MessageResult, Rejection, SubscriptionId};
-use stead_node::{GroupDelivery, SendError, TypeCatalog};
+use stead_model::{GroupEvent, MessageId, MessageResult, Rejection, SubscriptionId};
+use stead_node::{SendError, TypeCatalog};
 use tokio::{sync::mpsc, time::sleep};
 
 /// About the most bytes of events that are leased at once. The last event may exceed it.
@@ -54,14 +54,14 @@ impl EventLeases {
     /// later offer of the same event has replaced this offer.
     pub async fn offer(
         &self,
-        delivery: &GroupDelivery,
+        id: MessageId,
+        event: &GroupEvent,
     ) -> Option<Result<MessageResult, SendError>> {
-        let GroupDelivery { id, event, .. } = delivery;
         let ack_id = AckId { partition: id.stream.partition, effect: id.effect };
         let mut terms = self.consensus.leading_term(ack_id.partition);
         let term = *terms.borrow();
         let leased = LeasedEvent { ack_id, cloud_event: Arc::clone(&event.cloud_event) };
-        let updates = self.groups().entry(event.group.clone()).or_default().add(leased);
+        let updates = self.groups.lock().entry(event.group.clone()).or_default().add(leased);
         let result = tokio::select! {
             result = self.wait_for_consumer(&event.group, updates) => result,
             _ = terms.wait_for(|now| now.is_none() || *now != term) => {
@@ -77,7 +77,7 @@ impl EventLeases {
         let Some(GroupSettings { timeout, is_paused: false }) = self.settings(group) else {
             return Vec::new();
         };
-        let (mut groups, mut events, mut bytes) = (self.groups(), Vec::new(), 0);
+        let (mut groups, mut events, mut bytes) = (self.groups.lock(), Vec::new(), 0);
         let Some(offers) = groups.get_mut(group) else { return events };
         while events.len() < count_max
             && bytes < LEASE_BYTES_MAX
@@ -98,7 +98,7 @@ impl EventLeases {
         group: &SubscriptionId,
         acknowledgements: Vec<Acknowledgement>,
     ) -> u64 {
-        let mut groups = self.groups();
+        let mut groups = self.groups.lock();
         let Some(offers) = groups.get_mut(group) else { return 0 };
         let ended =
             acknowledgements.into_iter().filter_map(|Acknowledgement { ack_id, rejection }| {
@@ -147,7 +147,7 @@ impl EventLeases {
 
     /// Removes the offer of an event, unless a later offer has replaced it.
     fn remove_ended(&self, group: &SubscriptionId, ack_id: AckId) {
-        let mut groups = self.groups();
+        let mut groups = self.groups.lock();
         let Some(offers) = groups.get_mut(group) else { return };
         if offers.all.get(&ack_id).is_some_and(|offer| offer.updates.is_closed()) {
             offers.remove(ack_id);
@@ -165,10 +165,6 @@ impl EventLeases {
             timeout: Duration::from_millis(timeout_ms),
             is_paused: deployed.is_paused(group),
         })
-    }
-
-    fn groups(&self) -> MutexGuard<'_, BTreeMap<SubscriptionId, Offers>> {
-        self.groups.lock()
     }
 }
 

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 /// After so many failures in a row, the circuit opens.
 const FAILURES_MAX: u32 = 5;
@@ -26,13 +26,9 @@ struct Breaker {
 pub struct CircuitBreakers(Mutex<HashMap<Box<str>, Breaker>>);
 
 impl CircuitBreakers {
-    fn hosts(&self) -> MutexGuard<'_, HashMap<Box<str>, Breaker>> {
-        self.0.lock()
-    }
-
     /// Lets a request to a host pass, or returns the host's last error. The request that tests an open circuit passes once.
     pub fn try_pass(&self, host: &str, now: Instant) -> Result<(), String> {
-        match self.hosts().get_mut(host) {
+        match self.0.lock().get_mut(host) {
             Some(breaker) if breaker.failures >= FAILURES_MAX => {
                 if now < breaker.next_test {
                     return Err(breaker.last_error.clone());
@@ -46,7 +42,7 @@ impl CircuitBreakers {
 
     /// Records that a host has responded, or how it has failed.
     pub fn record(&self, host: &str, error: Option<&str>, now: Instant) {
-        let mut hosts = self.hosts();
+        let mut hosts = self.0.lock();
         let Some(error) = error else {
             hosts.remove(host);
             return;

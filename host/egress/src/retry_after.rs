@@ -7,7 +7,7 @@ use std::{
 };
 
 use http::{HeaderMap, Uri, header};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_model::EntityType;
 
 /// The longest wait. A webhook's event is sent for three days.
@@ -29,13 +29,9 @@ struct Wait {
 }
 
 impl Waits {
-    fn waits(&self) -> MutexGuard<'_, HashMap<u64, Wait>> {
-        self.waits.lock()
-    }
-
     /// Starts a wait, unless a longer wait is in progress.
     pub fn start(&self, sender: &EntityType, url: &Uri, until: Instant, reason: &str) {
-        let (key, mut waits) = (self.hasher.hash_one((sender, url)), self.waits());
+        let (key, mut waits) = (self.hasher.hash_one((sender, url)), self.waits.lock());
         if waits.get(&key).is_some_and(|wait| wait.until >= until) {
             return;
         }
@@ -49,7 +45,7 @@ impl Waits {
 
     /// Why no request may be sent at present.
     pub fn reason(&self, sender: &EntityType, url: &Uri, now: Instant) -> Option<String> {
-        let waits = self.waits();
+        let waits = self.waits.lock();
         let wait = waits.get(&self.hasher.hash_one((sender, url)));
         wait.filter(|wait| now < wait.until).map(|wait| wait.reason.clone())
     }

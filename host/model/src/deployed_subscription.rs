@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use crate::{
-    ConsumerGroup, Effect, EntityType, EventNames, GroupEvent, KeyError, RecordedEvent,
-    Subscription, SubscriptionControl, SubscriptionId, Term, TimestampMs, Webhook,
+    Destination, Effect, EntityType, EventNames, KeyError, RecordedEvent, SubscriptionControl,
+    SubscriptionId, Term, TimestampMs, subscription::EventList,
 };
 
 /// A deployed subscription of any kind.
@@ -20,56 +20,35 @@ pub struct DeployedSubscription {
     pub control: SubscriptionControl,
 }
 
-/// Where a subscription sends events.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Destination {
-    /// To entities of the type that subscribes.
-    Entities(Subscription),
-    /// To an HTTP service.
-    Webhook(Webhook),
-    /// To programs that ask for events.
-    ConsumerGroup(ConsumerGroup),
-}
-
 impl DeployedSubscription {
     /// The destination as a text for operators.
     #[must_use]
     pub fn receiver(&self) -> &str {
-        match &self.destination {
-            Destination::Entities(_) => self.id.subscriber(),
-            Destination::Webhook(webhook) => &webhook.url,
-            Destination::ConsumerGroup(_) => "a consumer group",
-        }
+        self.destination.declared().settings().receiver.unwrap_or_else(|| self.id.subscriber())
     }
 
     /// The names of the events that the manifest lists.
     #[must_use]
     pub fn events(&self) -> Vec<&String> {
-        match &self.destination {
-            Destination::Entities(subscription) => subscription.events.keys().collect(),
-            Destination::Webhook(webhook) => webhook.events.iter().collect(),
-            Destination::ConsumerGroup(group) => group.events.iter().collect(),
+        match self.destination.declared().settings().events {
+            EventList::Names(names) => names.iter().collect(),
+            EventList::Commands(commands) => commands.keys().collect(),
         }
     }
 
     /// Whether the manifest lists this name of an event.
     #[must_use]
     pub fn includes(&self, event: &str) -> bool {
-        match &self.destination {
-            Destination::Entities(subscription) => subscription.events.contains_key(event),
-            Destination::Webhook(webhook) => webhook.events.contains(event),
-            Destination::ConsumerGroup(group) => group.events.contains(event),
+        match self.destination.declared().settings().events {
+            EventList::Names(names) => names.contains(event),
+            EventList::Commands(commands) => commands.contains_key(event),
         }
     }
 
     /// Events that were recorded earlier are skipped.
     #[must_use]
     pub fn since(&self) -> Option<TimestampMs> {
-        self.control.since.or(match &self.destination {
-            Destination::Entities(subscription) => subscription.since,
-            Destination::Webhook(webhook) => webhook.since,
-            Destination::ConsumerGroup(group) => group.since,
-        })
+        self.control.since.or(self.destination.declared().settings().since)
     }
 
     /// The effect that sends an event, under the name that the manifest lists. `None` if the subscription doesn't ask
@@ -89,10 +68,6 @@ impl DeployedSubscription {
         if name != event.event.name {
             name.clone_into(&mut named.to_mut().event.name);
         }
-        match &self.destination {
-            Destination::Entities(subscription) => subscription.message(&self.id, &named),
-            Destination::Webhook(webhook) => Ok(Some(webhook.request(&named, term))),
-            Destination::ConsumerGroup(_) => Ok(Some(GroupEvent::effect(&self.id, &named))),
-        }
+        self.destination.declared().effect(&self.id, &named, term)
     }
 }

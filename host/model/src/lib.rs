@@ -10,10 +10,10 @@ mod address;
 mod authentication;
 mod backoff;
 mod cloud_event;
-mod consumer_group;
 mod cron;
 mod deployed_subscription;
 mod description;
+pub mod destinations;
 mod effect;
 mod effect_kinds;
 mod entry;
@@ -21,13 +21,11 @@ mod event_names;
 mod event_queue;
 mod feed;
 mod format_level;
-mod http_request;
 mod identity;
 mod ids;
 mod limits;
 mod manifest;
 mod media_type;
-mod message;
 mod origin;
 mod outcome;
 mod outgoing_request;
@@ -43,23 +41,26 @@ mod timestamp;
 pub mod topic;
 mod trace;
 mod view_name;
-mod webhook;
 
 pub use address::{Address, AddressError, ENTITY_ID_BYTES_MAX, EntityId, EntityType};
 pub use authentication::{Authentication, Principal};
 pub use backoff::Backoff;
 pub use cloud_event::RecordedEvent;
-pub use consumer_group::{ConsumerGroup, GroupEvent};
 pub use cron::CronExpression;
-pub use deployed_subscription::{DeployedSubscription, Destination};
+pub use deployed_subscription::DeployedSubscription;
 pub use description::{Description, DescriptionError, EventKind, Operation};
+pub use destinations::consumer_group::{ConsumerGroup, GroupEvent};
+pub use destinations::http_request::HttpRequest;
+pub use destinations::message::{Message, MessageResult};
+pub use destinations::subscriber::Subscription;
+pub use destinations::webhook::Webhook;
+pub use destinations::{Destination, OutgoingRequest};
 pub use effect::{Effect, EffectError, EffectId, EffectIdError, MessageId, MessageStream};
 pub use entry::{Cause, Entry, Item, OutcomeItem, RejectionItem, SnapshotItem};
 pub use event_names::EventNames;
 pub use event_queue::EventQueueId;
 pub use feed::{FeedPosition, FeedPositionError, FeedSlot};
 pub use format_level::FormatLevel;
-pub use http_request::HttpRequest;
 pub use identity::{ClusterId, NodeId};
 pub use ids::{
     ComponentHash, EntryId, LogIndex, PartitionId, SequenceNumber, Term, TimestampMs, TypeVersion,
@@ -69,20 +70,18 @@ pub use manifest::{
     Isolation, Manifest, ManifestError, Method, ROUTES_MAX, Retention, Route, SnapshotPolicy,
 };
 pub use media_type::{is_json, media_type};
-pub use message::{Message, MessageResult};
 pub use origin::{Attempt, MessageOrder, Origin, Sender};
 pub use outcome::{Event, Lifecycle, Outcome, Rejection};
-pub use outgoing_request::{OutgoingRequest, Receiver};
+pub use outgoing_request::{Outgoing, Receiver, RetryPolicy, SendPolicy};
 pub use partitioning::{PartitionCount, PartitionCountError};
 pub use random::Random;
 pub use request::{Command, EntityRequest, Query};
 pub use request_id::{RequestDigest, RequestId, RequestIdError};
 pub use subscription::{
-    EventMessage, KeyError, SUBSCRIPTIONS_MAX, Subscription, SubscriptionCursor, SubscriptionId,
+    EventMessage, KeyError, SUBSCRIPTIONS_MAX, SubscriptionCursor, SubscriptionId,
 };
 pub use subscription_control::{SubscriptionChange, SubscriptionControl, SubscriptionControls};
 pub use timer::{Timer, TimerDue, TimerFailure, TimerId, TimerPosition, TimerSchedule};
 pub use timestamp::{TimestampError, format_timestamp, parse_timestamp};
 pub use trace::{InvalidTraceId, SpanId, TraceContext, TraceId};
 pub use view_name::{ViewName, ViewNameError};
-pub use webhook::Webhook;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Authentication, ConsumerGroup, DeployedSubscription, Description, Destination, EntityType,
     SUBSCRIPTIONS_MAX, Subscription, SubscriptionControls, SubscriptionId, Webhook,
+    subscription::check_name,
 };
 
 /// The most routes of a type.
@@ -273,15 +274,9 @@ impl Manifest {
         let mut names = BTreeSet::new();
         subscriptions.iter().try_for_each(|subscription| {
             let name = subscription.id.name();
-            let (kind, mut checked) = match &subscription.destination {
-                Destination::Entities(declared) => {
-                    ("subscription", declared.check(name, description))
-                }
-                Destination::Webhook(declared) => ("webhook", declared.check(name, description)),
-                Destination::ConsumerGroup(declared) => {
-                    ("consumer group", declared.check(name, description))
-                }
-            };
+            let declared = subscription.destination.declared();
+            let kind = declared.settings().kind;
+            let mut checked = check_name(name).and_then(|()| declared.check(description));
             if !names.insert(name) {
                 checked = Err("a subscription or webhook has the same name".into());
             }

@@ -1,24 +1,35 @@
-//! What effects send: messages to entities, HTTP requests to other services, and events for consumer groups.
+//! What the outbox needs to know about a request, whatever its destination is.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
-use bytes::Bytes;
-use serde_json::value::RawValue;
+use crate::Address;
 
-use crate::{
-    Address, Effect, EffectError, GroupEvent, HttpRequest, Message, MessageResult, SubscriptionId,
-    message::{response_body, response_effect},
-};
+/// A request to one [destination](crate::destinations). `is_event` says whether a subscription sends it.
+pub trait Outgoing {
+    /// Who gets the request. The requests of one entity to one receiver are sent in order.
+    fn receiver(&self, is_event: bool) -> Receiver;
 
-/// A request that an entity sends.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OutgoingRequest {
-    /// A command to another entity.
-    Message(Message),
-    /// A request to a service outside the cluster.
-    Http(Box<HttpRequest>),
-    /// An event for a consumer group.
-    GroupEvent(GroupEvent),
+    /// How the request is sent.
+    fn policy(&self, is_event: bool) -> SendPolicy;
+
+    /// The receiver as a text, such as its address or the URL.
+    fn receiver_text(&self) -> String;
+
+    /// What the receiver is asked to do, such as the name of the command or the HTTP method.
+    fn operation(&self) -> &str;
+
+    /// The approximate memory that the request takes, without its context.
+    fn memory_bytes(&self) -> usize;
+
+    /// The sender's command that gets the response, if the sender wants it.
+    fn respond_with(&self) -> Option<&Arc<str>> {
+        None
+    }
+
+    /// A JSON value of the sender that the response repeats.
+    fn context(&self) -> Option<&str> {
+        None
+    }
 }
 
 /// Who gets an outgoing request.
@@ -26,118 +37,37 @@ pub enum OutgoingRequest {
 pub enum Receiver {
     /// An entity.
     Entity(Address),
-    /// An entity that gets events through a subscription. They don't delay other messages to the entity.
-    Subscriber(SubscriptionId, Address),
-    /// The host and port of a service.
-    Host(Box<str>),
-    /// A webhook, which gets the events of an entity in order.
-    Webhook(SubscriptionId),
-    /// A consumer group, which also gets the events of an entity in order.
-    ConsumerGroup(SubscriptionId),
+    /// Something outside the cluster.
+    Service {
+        /// The kind of the effect.
+        kind: &'static str,
+        /// Tells the receivers of one kind apart. `None` if the subscription has only one.
+        name: Option<Arc<str>>,
+    },
 }
 
-impl OutgoingRequest {
-    /// Parses an effect. `None` if it is of another kind.
-    ///
-    /// # Errors
-    /// If it is malformed.
-    pub fn parse(effect: &Effect) -> Result<Option<Self>, EffectError> {
-        Ok(match effect.kind.as_str() {
-            Message::KIND => Some(Self::Message(Message::parse(&effect.body)?)),
-            HttpRequest::KIND => Some(Self::Http(Box::new(HttpRequest::parse(&effect.body)?))),
-            GroupEvent::KIND => Some(Self::GroupEvent(GroupEvent::parse(&effect.body)?)),
-            _ => None,
-        })
-    }
+/// How the outbox sends the requests to a receiver.
+#[derive(Debug, Clone, Copy)]
+pub struct SendPolicy {
+    /// The most requests that one partition sends at the same time to a service, or to the entities of a partition.
+    pub sending_max: usize,
+    /// How long a request is repeated while its receiver fails.
+    pub retry: RetryPolicy,
+    /// Whether a rejection that no response returns to the sender makes the request a dead letter.
+    pub keeps_rejected: bool,
+}
 
-    /// Who gets the request.
-    #[must_use]
-    pub fn receiver(&self) -> Receiver {
-        match self {
-            Self::Message(message) => Receiver::Entity(message.to.clone()),
-            Self::Http(request) => Receiver::Host(request.authority()),
-            Self::GroupEvent(event) => Receiver::ConsumerGroup(event.group.clone()),
-        }
-    }
+/// When the outbox gives up a request whose receiver keeps failing.
+#[derive(Debug, Clone, Copy)]
+pub enum RetryPolicy {
+    /// After so many attempts. The request becomes a dead letter.
+    Attempts(u32),
+    /// After so many milliseconds. The result is the rejection `request-failed`.
+    ForMs(u64),
+}
 
-    /// The receiver's address or the URL, as a text.
-    #[must_use]
-    pub fn receiver_text(&self) -> String {
-        match self {
-            Self::Message(message) => message.to.to_string(),
-            Self::Http(request) => request.url.to_string(),
-            Self::GroupEvent(event) => event.group.to_string(),
-        }
-    }
-
-    /// The name of the command, or the HTTP method.
-    #[must_use]
-    pub fn operation(&self) -> &str {
-        match self {
-            Self::Message(message) => &message.command,
-            Self::Http(request) => request.method.as_str(),
-            Self::GroupEvent(_) => "receive",
-        }
-    }
-
-    /// The sender's command that gets the response, if the sender wants it.
-    #[must_use]
-    pub fn respond_with(&self) -> Option<&Arc<str>> {
-        match self {
-            Self::Message(message) => message.respond_with.as_ref(),
-            Self::Http(request) => request.respond_with.as_ref(),
-            Self::GroupEvent(_) => None,
-        }
-    }
-
-    /// A JSON value of the sender that the response repeats.
-    fn context(&self) -> Option<&str> {
-        match self {
-            Self::Message(message) => message.context.as_deref(),
-            Self::Http(request) => request.context.as_deref(),
-            Self::GroupEvent(_) => None,
-        }
-    }
-
-    /// The argument of the sender's command that gets the response.
-    #[must_use]
-    pub fn response_body(&self, result: &MessageResult) -> Bytes {
-        response_body(&self.receiver_text(), self.operation(), self.context(), result)
-    }
-
-    /// A response as a message of the sender to itself. `None` if the sender wants no response.
-    #[must_use]
-    pub fn response_effect(&self, sender: &Address, response: &[u8]) -> Option<Effect> {
-        response_effect(sender, self.respond_with()?, response)
-    }
-
-    /// A request's effect after its sender was deleted: it asks for no response. `None` if it is itself a response.
-    #[must_use]
-    pub fn without_response(sender: &Address, effect: Effect) -> Option<Effect> {
-        match Self::parse(&effect) {
-            Ok(Some(Self::Message(message))) if message.is_response && message.to == *sender => {
-                None
-            }
-            Ok(Some(request)) if request.respond_with().is_some() => {
-                let mut fields: BTreeMap<String, &RawValue> =
-                    serde_json::from_slice(&effect.body).ok()?;
-                fields.remove("respond-with");
-                let body = serde_json::to_vec(&fields).expect("the keys are texts");
-                Some(Effect { kind: effect.kind, body })
-            }
-            _ => Some(effect),
-        }
-    }
-
-    /// The approximate memory that the request takes.
-    #[must_use]
-    pub fn memory_bytes(&self) -> usize {
-        let context = self.context().map_or(0, str::len);
-        context
-            + match self {
-                Self::Message(message) => 256 + message.body.len(),
-                Self::Http(request) => request.memory_bytes(),
-                Self::GroupEvent(event) => 256 + event.cloud_event.len(),
-            }
-    }
+impl SendPolicy {
+    /// The policy of messages and responses. The attempts take about 13 seconds.
+    pub const COMMAND: Self =
+        Self { sending_max: 64, retry: RetryPolicy::Attempts(8), keeps_rejected: false };
 }

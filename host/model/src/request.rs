@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{Address, EffectId, Origin, Principal, RequestId, TraceContext};
+use crate::{Address, Origin, Principal, RequestId, TraceContext};
 
-/// A request to one entity.
+/// A request that waits in the mailbox of one entity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EntityRequest {
     /// Handle a command.
@@ -18,21 +18,6 @@ pub enum EntityRequest {
     TakeSnapshot(Address),
     /// Replace the entity's snapshot by one that is computed from all its events.
     DiscardSnapshot(Address),
-    /// Return the entity's timers whose commands have failed.
-    TimerFailures(Address),
-    /// Return the entity's activation status, without activating it.
-    Inspect(Address),
-    /// Cancel the timer with this name.
-    CancelTimer(Address, Box<str>),
-    /// Drop a dead letter that this entity sent, or send it again.
-    ResolveDeadLetter {
-        /// The sender.
-        from: Address,
-        /// The dead letter.
-        id: EffectId,
-        /// Whether it is sent again.
-        is_retried: bool,
-    },
 }
 
 impl EntityRequest {
@@ -42,12 +27,7 @@ impl EntityRequest {
         match self {
             Self::Command(command) => &command.address,
             Self::Query(query) => &query.address,
-            Self::TakeSnapshot(address)
-            | Self::DiscardSnapshot(address)
-            | Self::TimerFailures(address)
-            | Self::Inspect(address)
-            | Self::CancelTimer(address, _)
-            | Self::ResolveDeadLetter { from: address, .. } => address,
+            Self::TakeSnapshot(address) | Self::DiscardSnapshot(address) => address,
         }
     }
 }

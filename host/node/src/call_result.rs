@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stead_api::{CallError, CommandReply};
 use stead_model::{Address, EntityRequest, PartitionId, RequestId};
-use stead_partition::{ActivationStatus, CircuitScope, GuestFault, ReplyOrigin, Response};
+use stead_partition::{CircuitScope, GuestFault, ReplyOrigin, Response};
 
 /// The parts of a request that its errors mention.
 pub(crate) struct CallContext {
@@ -20,27 +20,21 @@ pub(crate) struct CallContext {
 }
 
 impl CallContext {
+    /// `request` is `None` for an operation.
     pub(crate) fn new(
-        request: &EntityRequest,
+        address: Address,
+        request: Option<&EntityRequest>,
         partition: PartitionId,
         incident_prefix: &Arc<str>,
     ) -> Self {
         let (kind, name, request_id) = match request {
-            EntityRequest::Command(command) => {
+            Some(EntityRequest::Command(command)) => {
                 ("command", Arc::clone(&command.name), Some(command.request_id.clone()))
             }
-            EntityRequest::Query(query) => ("query", Arc::clone(&query.name), None),
-            EntityRequest::TakeSnapshot(_) | EntityRequest::DiscardSnapshot(_) => {
-                ("snapshot", "".into(), None)
-            }
-            EntityRequest::Inspect(_) => ("status", "".into(), None),
-            EntityRequest::CancelTimer(..) | EntityRequest::TimerFailures(_) => {
-                ("timer", "".into(), None)
-            }
-            EntityRequest::ResolveDeadLetter { .. } => ("dead letter", "".into(), None),
+            Some(EntityRequest::Query(query)) => ("query", Arc::clone(&query.name), None),
+            _ => ("operation", "".into(), None),
         };
         let incident_prefix = Arc::clone(incident_prefix);
-        let address = request.address().clone();
         Self { address, kind, name, request_id, partition, incident_prefix }
     }
 
@@ -51,34 +45,6 @@ impl CallContext {
                 Ok(CommandReply { body, sequence, request: request.clone(), replayed })
             }
             (response, _) => Err(self.error(response)),
-        }
-    }
-
-    pub(crate) fn query_reply(&self, response: Response) -> Result<Vec<u8>, CallError> {
-        match response {
-            Response::QueryReply(body) => Ok(body),
-            response => Err(self.error(response)),
-        }
-    }
-
-    pub(crate) fn status(&self, response: Response) -> Result<ActivationStatus, CallError> {
-        match response {
-            Response::Status(status) => Ok(*status),
-            response => Err(self.error(response)),
-        }
-    }
-
-    pub(crate) fn snapshot_stored(&self, response: Response) -> Result<(), CallError> {
-        match response {
-            Response::SnapshotStored(_) => Ok(()),
-            response => Err(self.error(response)),
-        }
-    }
-
-    pub(crate) fn change_recorded(&self, response: Response) -> Result<(), CallError> {
-        match response {
-            Response::ChangeRecorded => Ok(()),
-            response => Err(self.error(response)),
         }
     }
 
@@ -119,9 +85,7 @@ impl CallContext {
             Response::Reply { .. }
             | Response::QueryReply(_)
             | Response::SnapshotStored(_)
-            | Response::ChangeRecorded
-            | Response::TimerFailures(_)
-            | Response::Status(_) => unexpected("a response to another kind of request"),
+            | Response::OperationDone { .. } => unexpected("a response to another kind of request"),
         }
     }
 
@@ -160,8 +124,7 @@ mod tests {
     #[test]
     fn host_fault_is_not_reported_as_guest_failure() {
         let address: Address = "cart/1".parse().expect("an address");
-        let request = EntityRequest::Inspect(address);
-        let context = CallContext::new(&request, PartitionId(7), &"a1".into());
+        let context = CallContext::new(address, None, PartitionId(7), &"a1".into());
         let error_of =
             |fault| context.error(Response::Fault { incident: IncidentNumber(3), fault });
         let trap = error_of(GuestFault::Trap("unreachable".into()));

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, RwLock};
 use stead_api::{ComponentInfo, DeployError, DeployedType, VersionInfo};
 use stead_model::{
     ComponentHash, EntityType, EventNames, Manifest, SubscriptionChange, SubscriptionControls,
@@ -116,28 +116,20 @@ impl Deployments {
     /// Why the current version of a type can't be loaded. An earlier version may be served.
     #[must_use]
     pub fn load_error(&self, entity_type: &EntityType) -> Option<String> {
-        self.load_errors().get(entity_type).cloned()
+        self.load_errors.lock().get(entity_type).cloned()
     }
 
     /// Lists the types whose current version can't be loaded, for operators.
     #[must_use]
     pub fn problems(&self) -> Vec<String> {
-        let errors = self.load_errors();
+        let errors = self.load_errors.lock();
         let problem =
             |(name, error)| format!("the current version of type {name} can't be loaded: {error}");
         errors.iter().map(problem).collect()
     }
 
-    fn metadata(&self) -> MutexGuard<'_, BTreeMap<EntityType, TypeMetadata>> {
-        self.metadata.lock()
-    }
-
-    fn load_errors(&self) -> MutexGuard<'_, BTreeMap<EntityType, String>> {
-        self.load_errors.lock()
-    }
-
     fn metadata_of(&self, entity_type: &EntityType) -> Result<TypeMetadata, DeployError> {
-        let metadata = self.metadata().get(entity_type).cloned();
+        let metadata = self.metadata.lock().get(entity_type).cloned();
         metadata.ok_or_else(|| DeployError::UnknownType(entity_type.clone()))
     }
 
@@ -153,7 +145,7 @@ impl Deployments {
             .check(&component.description())
             .map_err(|error| DeployError::Manifest(error.to_string()))?;
         self.check_routes(&manifest)?;
-        let metadata = self.metadata();
+        let metadata = self.metadata.lock();
         if !metadata.contains_key(&manifest.entity_type) && metadata.len() >= TYPES_MAX {
             return Err(DeployError::Limit(format!(
                 "the cluster has {TYPES_MAX} types already, undeployed ones included"
@@ -228,7 +220,7 @@ impl Deployments {
     }
 
     fn check_routes(&self, manifest: &Manifest) -> Result<(), DeployError> {
-        let metadata = self.metadata();
+        let metadata = self.metadata.lock();
         let others = metadata.values().filter_map(TypeMetadata::current);
         match route_conflict::find_conflict(manifest, others.map(|version| &version.manifest)) {
             Some((path, owner)) => Err(DeployError::RouteTaken { path, owner }),
@@ -330,19 +322,19 @@ impl TypeCatalog for Deployments {
 
     fn apply(&self, entity_type: &EntityType, metadata: TypeMetadata) -> Result<(), DeployError> {
         let _applying = self.applying.lock();
-        let is_unchanged = self.metadata().get(entity_type) == Some(&metadata);
-        if is_unchanged && !self.load_errors().contains_key(entity_type) {
+        let is_unchanged = self.metadata.lock().get(entity_type) == Some(&metadata);
+        if is_unchanged && !self.load_errors.lock().contains_key(entity_type) {
             return Ok(());
         }
         let current = metadata.current().cloned();
         let (controls, newest_version) = (metadata.subscription_controls.clone(), metadata.last);
         current.iter().for_each(|version| self.require_authentication(&version.manifest));
-        self.metadata().insert(entity_type.clone(), metadata);
+        self.metadata.lock().insert(entity_type.clone(), metadata);
         match current {
             Some(version) => match self.load_stored(version.component) {
                 Ok(component) => self.deploy(&version, newest_version, controls, component),
                 Err(error) => {
-                    self.load_errors().insert(entity_type.clone(), error.to_string());
+                    self.load_errors.lock().insert(entity_type.clone(), error.to_string());
                     return Err(error);
                 }
             },
@@ -354,7 +346,7 @@ impl TypeCatalog for Deployments {
                 self.partitions.change_service(&ServiceChange::Undeploy(entity_type.clone()));
             }
         }
-        self.load_errors().remove(entity_type);
+        self.load_errors.lock().remove(entity_type);
         Ok(())
     }
 
@@ -373,7 +365,7 @@ impl TypeCatalog for Deployments {
 
     fn remove_unused_components(&self) {
         let used: BTreeSet<ComponentHash> = {
-            let metadata = self.metadata();
+            let metadata = self.metadata.lock();
             let versions = metadata.values().flat_map(|metadata| &metadata.versions);
             versions.map(|version| version.component).collect()
         };

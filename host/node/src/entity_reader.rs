@@ -1,4 +1,4 @@
-//! Reads stored events and snapshots, and lists entities.
+//! Reads stored events, snapshots and dead letters.
 
 use std::ops::RangeInclusive;
 
@@ -6,7 +6,7 @@ use stead_api::{
     DeadLetter, EntitySnapshot, EventPage, FeedEvent, FeedPage, FeedQuery, StoredEvent,
 };
 use stead_journal::{FeedLimits, JournalError, StoreReader};
-use stead_model::{Address, EntityId, EntityType, OutgoingRequest, SequenceNumber, SubscriptionId};
+use stead_model::{Address, OutgoingRequest, SequenceNumber, SubscriptionId};
 
 use crate::causes;
 
@@ -112,20 +112,4 @@ pub(crate) fn last_sequences(
 ) -> Result<(SequenceNumber, Option<SequenceNumber>), JournalError> {
     let last = store.entity(address)?.map(|record| record.last_sequence).unwrap_or_default();
     Ok((last, latest_snapshot(store, address)?.map(|snapshot| snapshot.sequence)))
-}
-
-/// Entities of a type from several partitions, ordered by id.
-pub(crate) fn entities(
-    stores: &[StoreReader],
-    entity_type: &EntityType,
-    after: Option<&EntityId>,
-    count_max: usize,
-) -> Result<Vec<EntityId>, JournalError> {
-    let mut ids = Vec::new();
-    for store in stores {
-        ids.extend(store.entities(entity_type, after, count_max)?);
-    }
-    ids.sort_unstable();
-    ids.truncate(count_max);
-    Ok(ids)
 }

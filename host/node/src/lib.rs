@@ -15,9 +15,11 @@ mod cpu_time;
 mod deployments;
 mod entity_reader;
 mod entity_timers;
+mod feed_read;
 mod node;
 mod partition_actor;
 mod partition_events;
+mod partition_notifier;
 mod partition_store;
 mod partitions;
 mod route_conflict;
@@ -39,6 +41,7 @@ pub use entity_reader::PAGE_BYTES_MAX;
 pub use node::{Node, NodeOptions, NodeThreads, OpenError};
 pub use partition_actor::{ActorGuests, PartitionActor};
 pub use partition_events::PartitionEvents;
+pub use partition_notifier::PartitionNotifier;
 pub use partitions::Partitions;
 pub use sandbox_guests::{DeployedComponent, SandboxGuests};
 #[cfg(feature = "simulation")]
@@ -46,8 +49,8 @@ pub use scheduler::INJECTED_PANIC;
 pub use scheduler::{RunQueue, Task, Workers};
 pub use stead_journal::{JournalOptions, RealDisk};
 pub use stead_partition::{
-    Delivery, EngineConfig, GroupDelivery, HttpDelivery, PlantedBug, SUBSCRIBED_BYTES_MAX,
-    SendError, SendResult, ServiceChange,
+    Delivery, EngineConfig, PlantedBug, SUBSCRIBED_BYTES_MAX, SendError, SendResult, ServiceChange,
+    ServiceDelivery,
 };
 pub use stead_sandbox::{Compiler, LoadLimits, SandboxOptions, compile_worker_main};
 pub use type_catalog::{TypeCatalog, TypeChange};

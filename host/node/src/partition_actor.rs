@@ -11,20 +11,20 @@ use std::{
     },
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_consensus::{Batch, Consensus, Proposal, ProposalError};
 use stead_journal::StoreReader;
-use stead_model::{EntityRequest, LogIndex, PartitionId, Term, TimestampMs};
+use stead_model::{LogIndex, PartitionId, Term, TimestampMs};
 use stead_partition::{
     Action, AppendError, AppendResult, ConfirmationId, Context, Counters, Delivery, EngineConfig,
-    GuestFault, Guests, Inputs, PartitionProcessor, RequestEnvelope, Response, SendResult,
+    GuestFault, Guests, Inputs, PartitionProcessor, Request, RequestEnvelope, Response, SendResult,
     ServiceChange,
 };
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
-    alarm::Alarm, clock::Clock, partition_events::PartitionEvents, partition_store::PartitionStore,
-    scheduler::Task, subscription_problems::ProblemCounter,
+    alarm::Alarm, clock::Clock, partition_notifier::PartitionNotifier,
+    partition_store::PartitionStore, scheduler::Task, subscription_problems::ProblemCounter,
 };
 
 /// The most requests that one turn takes out of the inbox.
@@ -45,11 +45,11 @@ impl<G> ActorGuests for G where
 {
 }
 
-type Caller = oneshot::Sender<Response>;
+pub(crate) type Caller = oneshot::Sender<Response>;
 
-struct Inbox<Component> {
-    requests: VecDeque<RequestEnvelope<Caller>>,
-    changes: Vec<ServiceChange<Component>>,
+struct Inbox<G: Guests> {
+    requests: VecDeque<RequestEnvelope<Caller, Request<G, Caller>>>,
+    changes: Vec<ServiceChange<G::Component>>,
     /// In the order of the batches.
     append_results: Vec<AppendResult>,
     applied: LogIndex,
@@ -62,7 +62,7 @@ struct Inbox<Component> {
     panic: Option<String>,
 }
 
-/// Only the worker that runs the partition's turn locks this.
+/// Only the worker that runs the partition's turn locks this. After a panic, `submit` accepts no further request.
 struct TurnState<G: ActorGuests> {
     processor: PartitionProcessor<G, Caller>,
     guests: G,
@@ -83,12 +83,12 @@ pub struct PartitionActor<G: ActorGuests> {
     consensus: Consensus,
     clock: Clock,
     alarm: Arc<Alarm>,
-    events: Weak<PartitionEvents<G>>,
+    events: Weak<PartitionNotifier<Self>>,
     /// Takes what is sent for the entities' effects.
     deliveries: mpsc::UnboundedSender<Delivery>,
     /// Shared by all partitions of the node.
     problems: Arc<ProblemCounter>,
-    inbox: Mutex<Inbox<G::Component>>,
+    inbox: Mutex<Inbox<G>>,
     /// The most requests in the inbox. The engine's mailboxes can hold as many more.
     inbox_max: usize,
     turn_state: Mutex<TurnState<G>>,
@@ -111,7 +111,7 @@ impl<G: ActorGuests> PartitionActor<G> {
         consensus: Consensus,
         clock: Clock,
         config: EngineConfig,
-        events: &Arc<PartitionEvents<G>>,
+        events: &Arc<PartitionNotifier<Self>>,
         Outlets { alarm, deliveries, problems }: Outlets,
     ) -> Self {
         let inbox = Inbox {
@@ -128,7 +128,7 @@ impl<G: ActorGuests> PartitionActor<G> {
         let turn_state = TurnState {
             processor: PartitionProcessor::new(config),
             guests: G::default(),
-            store: PartitionStore(consensus.journal().reader(id)),
+            store: PartitionStore::new(consensus.journal().log(id)),
             actions: Vec::new(),
         };
         Self {
@@ -153,11 +153,11 @@ impl<G: ActorGuests> PartitionActor<G> {
     /// Puts a request into the inbox. `Err` is the response if the request is refused.
     pub(crate) fn submit(
         &self,
-        request: EntityRequest,
+        request: Request<G, Caller>,
         deadline: TimestampMs,
     ) -> Result<oneshot::Receiver<Response>, Response> {
         let (caller, response) = oneshot::channel();
-        let mut inbox = self.inbox();
+        let mut inbox = self.inbox.lock();
         if let Some(panic) = &inbox.panic {
             return Err(Response::Unavailable(panic.clone()));
         }
@@ -173,7 +173,7 @@ impl<G: ActorGuests> PartitionActor<G> {
     }
 
     pub(crate) fn change_service(&self, change: ServiceChange<G::Component>) {
-        self.inbox().changes.push(change);
+        self.inbox.lock().changes.push(change);
     }
 
     /// Sets the term in which this node leads the partition. Queued requests of the term
@@ -190,7 +190,7 @@ impl<G: ActorGuests> PartitionActor<G> {
 
     fn update_leader_term(&self, term: impl FnOnce() -> Option<Term>) {
         let refused = {
-            let mut inbox = self.inbox();
+            let mut inbox = self.inbox.lock();
             let term = term();
             if inbox.leader_term == term {
                 return;
@@ -205,7 +205,7 @@ impl<G: ActorGuests> PartitionActor<G> {
     }
 
     pub(crate) fn set_applied(&self, through: LogIndex) {
-        self.inbox().applied = through;
+        self.inbox.lock().applied = through;
     }
 
     fn unavailable_reason(&self) -> String {
@@ -267,22 +267,13 @@ impl<G: ActorGuests> PartitionActor<G> {
 
     /// No request is queued or in progress.
     pub(crate) fn is_idle(&self) -> bool {
-        let inbox_is_empty = self.inbox().requests.is_empty();
-        inbox_is_empty && self.turn_state().processor.is_idle()
-    }
-
-    fn inbox(&self) -> MutexGuard<'_, Inbox<G::Component>> {
-        self.inbox.lock()
-    }
-
-    fn turn_state(&self) -> MutexGuard<'_, TurnState<G>> {
-        // After a panic no further request is accepted, see `submit`.
-        self.turn_state.lock()
+        let inbox_is_empty = self.inbox.lock().requests.is_empty();
+        inbox_is_empty && self.turn_state.lock().processor.is_idle()
     }
 
     /// Takes the inputs since the last turn. Also returns whether more requests are queued.
-    fn take_inputs(&self) -> (Inputs<G::Component, Caller>, bool) {
-        let mut inbox = self.inbox();
+    fn take_inputs(&self) -> (Inputs<G, Caller>, bool) {
+        let mut inbox = self.inbox.lock();
         let count = inbox.requests.len().min(REQUESTS_PER_TURN);
         let requests: Vec<_> = inbox.requests.drain(..count).collect();
         let has_more = !inbox.requests.is_empty();
@@ -301,19 +292,15 @@ impl<G: ActorGuests> PartitionActor<G> {
     }
 
     pub(crate) fn add_send_result(&self, result: SendResult) {
-        self.inbox().send_results.push(result);
-    }
-
-    pub(crate) fn add_append_result(&self, result: AppendResult) {
-        self.inbox().append_results.push(result);
+        self.inbox.lock().send_results.push(result);
     }
 
     /// Responds to the callers whose batches are committed. Runs no guest, so consensus can call it.
     /// Returns whether the partition needs a turn.
-    pub(crate) fn finish_appends(&self) -> bool {
-        let mut turn_state = self.turn_state();
+    fn finish_appends(&self) -> bool {
+        let mut turn_state = self.turn_state.lock();
         let (results, has_requests) = {
-            let mut inbox = self.inbox();
+            let mut inbox = self.inbox.lock();
             (std::mem::take(&mut inbox.append_results), !inbox.requests.is_empty())
         };
         let needs_turn = self.run_processor(&mut turn_state, |processor, context, actions| {
@@ -383,7 +370,18 @@ impl<G: ActorGuests> PartitionActor<G> {
                     let Some(events) = events.upgrade() else { return };
                     let result =
                         result.map_err(|error| AppendError::OutcomeUnknown(error.to_string()));
-                    events.appended(id, AppendResult { term, batch, result });
+                    events.with_partition(id, |queue, index, partition| {
+                        let is_committed = result.is_ok();
+                        partition.inbox.lock().append_results.push(AppendResult {
+                            term,
+                            batch,
+                            result,
+                        });
+                        match is_committed {
+                            true => queue.run_here(index, Self::finish_appends),
+                            false => queue.schedule(index),
+                        }
+                    });
                 };
                 self.consensus.propose(Proposal {
                     partition: self.id,
@@ -397,7 +395,7 @@ impl<G: ActorGuests> PartitionActor<G> {
                 self.consensus.read_index(id, move |is_leader| {
                     let Some(events) = events.upgrade() else { return };
                     events.notify(id, |partition| {
-                        partition.inbox().confirmation = Some((confirmation, is_leader));
+                        partition.inbox.lock().confirmation = Some((confirmation, is_leader));
                     });
                 });
             }
@@ -407,7 +405,7 @@ impl<G: ActorGuests> PartitionActor<G> {
 
 impl<G: ActorGuests> Task for PartitionActor<G> {
     fn run(&self) -> bool {
-        let mut turn_state = self.turn_state();
+        let mut turn_state = self.turn_state.lock();
         let (inputs, has_more_requests) = self.take_inputs();
         let needs_turn = self.run_processor(&mut turn_state, |processor, context, actions| {
             processor.turn(inputs, context, actions)
@@ -423,7 +421,7 @@ impl<G: ActorGuests> Task for PartitionActor<G> {
         );
         let reason = format!("partition {} stopped serving after a panic: {message}", self.id);
         let requests = {
-            let mut inbox = self.inbox();
+            let mut inbox = self.inbox.lock();
             inbox.panic = Some(reason.clone());
             std::mem::take(&mut inbox.requests)
         };
@@ -433,7 +431,7 @@ impl<G: ActorGuests> Task for PartitionActor<G> {
             let _ = envelope.caller.send(Response::Unavailable(reason.clone()));
         }
         self.consensus.give_up_leadership(self.id);
-        let mut turn_state = self.turn_state();
+        let mut turn_state = self.turn_state.lock();
         // These responses don't depend on what caused the panic.
         for action in std::mem::take(&mut turn_state.actions) {
             if matches!(action, Action::Respond { .. }) {

@@ -1,7 +1,7 @@
 //! Lets the engine read a partition's store in the journal.
 
 use stead_journal::{
-    CausingCommand, FeedFilter, FeedLimits, StoreReader, StoredEffect, StoredEvent,
+    CausingCommand, FeedFilter, FeedLimits, PartitionLog, StoreReader, StoredEffect, StoredEvent,
 };
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent, RequestId,
@@ -12,11 +12,22 @@ use stead_partition::{
     StoreReader as EngineStore, StoredSnapshot,
 };
 
+use crate::feed_read::{FeedRead, read_feed};
+
 /// The most log entries that are searched at once for the events of a subscription.
 const FEED_ENTRIES_MAX: usize = 100;
 
 /// A partition's store, as the engine reads it.
-pub(crate) struct PartitionStore(pub StoreReader);
+pub(crate) struct PartitionStore {
+    store: StoreReader,
+    log: PartitionLog,
+}
+
+impl PartitionStore {
+    pub(crate) fn new(log: PartitionLog) -> Self {
+        Self { store: log.reader(), log }
+    }
+}
 
 fn fault(error: impl std::fmt::Display) -> StoreFault {
     StoreFault(error.to_string())
@@ -24,7 +35,7 @@ fn fault(error: impl std::fmt::Display) -> StoreFault {
 
 impl EngineStore for PartitionStore {
     fn entity(&self, address: &Address) -> Result<Option<EntityRecord>, StoreFault> {
-        let record = self.0.entity(address).map_err(fault)?;
+        let record = self.store.entity(address).map_err(fault)?;
         Ok(record.map(|record| EntityRecord {
             last_sequence: record.last_sequence,
             deleted_through: record.deleted_through,
@@ -37,7 +48,7 @@ impl EngineStore for PartitionStore {
         address: &Address,
         at_most: SequenceNumber,
     ) -> Result<Option<StoredSnapshot>, StoreFault> {
-        let snapshot = self.0.snapshot(address, at_most).map_err(fault)?;
+        let snapshot = self.store.snapshot(address, at_most).map_err(fault)?;
         Ok(snapshot.map(|snapshot| StoredSnapshot {
             sequence: snapshot.sequence,
             version: snapshot.version,
@@ -53,7 +64,7 @@ impl EngineStore for PartitionStore {
         count_max: usize,
         bytes_max: usize,
     ) -> Result<Vec<Event>, StoreFault> {
-        self.0.replay(address, from, to, count_max, bytes_max).map_err(fault)
+        self.store.replay(address, from, to, count_max, bytes_max).map_err(fault)
     }
 
     fn reply(
@@ -61,7 +72,7 @@ impl EngineStore for PartitionStore {
         address: &Address,
         request_id: &RequestId,
     ) -> Result<Option<RecordedReply>, StoreFault> {
-        let reply = self.0.reply(address, request_id).map_err(fault)?;
+        let reply = self.store.reply(address, request_id).map_err(fault)?;
         Ok(reply.map(|reply| RecordedReply {
             digest: reply.digest,
             reply: reply.rejection.map_or(Ok(reply.reply), Err),
@@ -76,7 +87,7 @@ impl EngineStore for PartitionStore {
         count_max: usize,
         bytes_max: usize,
     ) -> Result<Vec<PendingEffect>, StoreFault> {
-        let effects = self.0.effects(after, count_max, bytes_max).map_err(fault)?.into_iter();
+        let effects = self.store.effects(after, count_max, bytes_max).map_err(fault)?.into_iter();
         let effects = effects.map(|effect| {
             let StoredEffect { id, from, trace, effect, subscription } = effect;
             PendingEffect { id, from, trace, effect, subscription }
@@ -91,7 +102,7 @@ impl EngineStore for PartitionStore {
         count_max: usize,
         bytes_max: usize,
     ) -> Result<(Vec<DueTimer>, Option<TimerPosition>), StoreFault> {
-        let (due, next) = self.0.due_timers(from, now, count_max, bytes_max).map_err(fault)?;
+        let (due, next) = self.store.due_timers(from, now, count_max, bytes_max).map_err(fault)?;
         let due = due.into_iter().map(|timer| DueTimer {
             address: timer.address,
             id: timer.id,
@@ -109,22 +120,22 @@ impl EngineStore for PartitionStore {
         address: &Address,
         name: &str,
     ) -> Result<Option<TimerSchedule>, StoreFault> {
-        Ok(self.0.timer(address, name).map_err(fault)?.and_then(|timer| timer.schedule))
+        Ok(self.store.timer(address, name).map_err(fault)?.and_then(|timer| timer.schedule))
     }
 
     fn is_deleted_after(&self, address: &Address, effect: EffectId) -> Result<bool, StoreFault> {
-        self.0.is_deleted_after(address, effect).map_err(fault)
+        self.store.is_deleted_after(address, effect).map_err(fault)
     }
 
     fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault> {
-        Ok(self.0.blocked_queues().map_err(fault)?.into_keys().collect())
+        Ok(self.store.blocked_queues().map_err(fault)?.into_keys().collect())
     }
 
     fn subscription_cursor(
         &self,
         subscription: &SubscriptionId,
     ) -> Result<SubscriptionCursor, StoreFault> {
-        self.0.subscription_cursor(subscription).map_err(fault)
+        self.store.subscription_cursor(subscription).map_err(fault)
     }
 
     fn feed(
@@ -137,7 +148,10 @@ impl EngineStore for PartitionStore {
         let filter = FeedFilter { types: [entity_type.clone()].into() };
         // A turn of the partition waits for this.
         let limits = FeedLimits { events: count_max, bytes: bytes_max, entries: FEED_ENTRIES_MAX };
-        let page = self.0.feed(after, &filter, limits).map_err(fault)?;
+        let (page, is_from_log) = match read_feed(&self.log, after, filter, limits) {
+            FeedRead::Log(page) => (Some(page), true),
+            FeedRead::Store(read) => (read(&self.store).map_err(fault)?, false),
+        };
         // The position is in this replica's committed log, so it can't be lost.
         let page = page.ok_or_else(|| fault(format!("the feed has no position {after}")))?;
         let events = page.events.into_iter().map(|event| {
@@ -150,6 +164,6 @@ impl EngineStore for PartitionStore {
             Ok(FeedEvent { recorded, version, term, trace })
         });
         let events = events.collect::<Result<_, _>>()?;
-        Ok(FeedPage { events, position: page.position, is_last: page.is_last })
+        Ok(FeedPage { events, position: page.position, is_last: page.is_last, is_from_log })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_api::ProblemsBySubscription;
 use stead_model::{PartitionId, SubscriptionId, TimestampMs};
 use stead_partition::{ProblemKind, SubscriptionProblem};
@@ -29,7 +29,7 @@ impl ProblemCounter {
     pub fn record(&self, partition: PartitionId, problem: &SubscriptionProblem, now: TimestampMs) {
         let SubscriptionProblem { subscription, kind, error } = problem;
         let error: String = error.chars().take(ERROR_CHARS_MAX).collect();
-        if !self.lock().add(partition, subscription, *kind, &error, now) {
+        if !self.0.lock().add(partition, subscription, *kind, &error, now) {
             return;
         }
         match kind {
@@ -43,11 +43,7 @@ impl ProblemCounter {
     }
 
     pub fn problems(&self) -> ProblemsBySubscription {
-        self.lock().problems.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock()
+        self.0.lock().problems.clone()
     }
 }
 

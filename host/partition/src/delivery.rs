@@ -1,10 +1,10 @@
-//! What a partition sends for the effects of its entities.
+//! What a partition sends for the effects of its entities, and the results.
 
 use stead_model::{
-    Address, Command, GroupEvent, HttpRequest, MessageId, RequestId, SubscriptionId,
+    Address, Command, MessageId, OutgoingRequest, RequestId, SubscriptionId, TraceContext,
 };
 
-/// A request for an effect. The processor needs a [`SendResult`](crate::SendResult) for each.
+/// A request for an effect. The processor needs a [`SendResult`] for each.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Delivery {
     /// A command to an entity: a message, the response to a request, or the command of a timer.
@@ -17,33 +17,47 @@ pub enum Delivery {
         following: Vec<Command>,
     },
     /// A request to a service outside the cluster.
-    Http(Box<HttpDelivery>),
-    /// An event of an entity, which is offered to a consumer group.
-    GroupEvent(Box<GroupDelivery>),
+    Service(Box<ServiceDelivery>),
 }
 
-/// An HTTP request of an entity.
+/// A request of an entity to a service outside the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HttpDelivery {
+pub struct ServiceDelivery {
     /// Identifies the request.
     pub id: MessageId,
     /// The entity.
     pub from: Address,
-    /// The request.
-    pub request: HttpRequest,
-    /// Set if the request sends an event to a webhook.
-    pub webhook: Option<SubscriptionId>,
+    /// Set if the request sends an event of the entity.
+    pub subscription: Option<SubscriptionId>,
+    /// The trace context of the request.
+    pub trace: TraceContext,
+    /// The request. It is never a message.
+    pub request: OutgoingRequest,
 }
 
-/// An event for a consumer group.
+/// The result of a [`Delivery`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GroupDelivery {
-    /// Identifies the effect.
-    pub id: MessageId,
-    /// The entity that recorded the event.
-    pub from: Address,
-    /// The event.
-    pub event: GroupEvent,
+pub struct SendResult {
+    /// The entity that the delivery names.
+    pub address: Address,
+    /// The id of the delivery.
+    pub request_id: RequestId,
+    /// For pipelined messages: the position of the message that has this result. Earlier messages were handled.
+    pub position: usize,
+    /// The encoded result, or why there is none.
+    pub result: Result<Vec<u8>, SendError>,
+}
+
+/// Why a request that was sent for an effect has no result.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SendError {
+    /// The receiver failed, or doesn't exist. The request is sent again a few times.
+    Receiver(String),
+    /// Leaders of the receiver's partition crashed, one after the other, while they handled the
+    /// request. It may be the cause, so a message becomes a dead letter at once.
+    LeadersCrashed(String),
+    /// Something else failed. The request is sent again until it has a result.
+    Other(String),
 }
 
 impl Delivery {
@@ -54,8 +68,7 @@ impl Delivery {
             Self::Command(command) | Self::PipelinedMessages { first: command, .. } => {
                 (command.address.clone(), command.request_id.clone())
             }
-            Self::Http(delivery) => (delivery.from.clone(), RequestId::Message(delivery.id)),
-            Self::GroupEvent(delivery) => (delivery.from.clone(), RequestId::Message(delivery.id)),
+            Self::Service(delivery) => (delivery.from.clone(), RequestId::Message(delivery.id)),
         }
     }
 }

@@ -30,11 +30,11 @@ pub enum Input<Component, C> {
     Change(ServiceChange<Component>),
 }
 
-/// An entity request with its deadline and its caller.
+/// A request with its deadline and its caller.
 #[derive(Debug, Clone)]
-pub struct RequestEnvelope<C> {
+pub struct RequestEnvelope<C, R = EntityRequest> {
     /// The request.
-    pub request: EntityRequest,
+    pub request: R,
     /// A request that the entity has not started by then is refused.
     pub deadline: TimestampMs,
     /// Who gets the response.

@@ -15,23 +15,23 @@ use std::{
 
 use stead_model::{
     Address, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage, EventNames,
-    FormatLevel, Item, LogIndex, Origin, RequestId, Term, Timer, TimestampMs,
+    FormatLevel, Item, LogIndex, RequestId, Term, Timer, TimestampMs,
 };
 
 use crate::{
     Action, AppendError, BatchNumber, ConfirmationId, Counters, Delivery, Deployment, Engine,
-    EngineConfig, EngineContext, Guests, Input, PendingEffect, PlantedBug, RequestEnvelope,
-    Response, SendError, ServiceChange, StoreReader, SubscriptionProblem,
-    outbox::{CompletedEffect, DeadLetter, DeferredResult, Outbox},
+    EngineConfig, EngineContext, Guests, Input, Leader, Operation, PendingEffect, PlantedBug,
+    RequestEnvelope, Response, SendResult, ServiceChange, StoreReader, SubscriptionProblem,
+    outbox::{CompletedEffect, Outbox, completion_items},
     read_index::UnconfirmedResponses,
     subscriptions::Subscriptions,
     timer_queue::TimerQueue,
 };
 
 /// What happened to a partition since its last turn.
-pub struct Inputs<Component, C> {
+pub struct Inputs<G: Guests, C> {
     /// Changes to what the partition serves, in order.
-    pub changes: Vec<ServiceChange<Component>>,
+    pub changes: Vec<ServiceChange<G::Component>>,
     /// Results of append actions, in the order of the batches.
     pub append_results: Vec<AppendResult>,
     /// The last log entry that is applied to the store.
@@ -41,22 +41,18 @@ pub struct Inputs<Component, C> {
     /// The result of a leadership confirmation: whether this node still leads.
     pub confirmation: Option<(ConfirmationId, bool)>,
     /// Requests that arrived.
-    pub requests: Vec<RequestEnvelope<C>>,
+    pub requests: Vec<RequestEnvelope<C, Request<G, C>>>,
     /// The results of what was sent for effects.
     pub send_results: Vec<SendResult>,
 }
 
-/// The result of a [`Delivery`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SendResult {
-    /// The entity that the delivery names.
-    pub address: Address,
-    /// The id of the delivery.
-    pub request_id: RequestId,
-    /// For pipelined messages: the position of the message that has this result. Earlier messages were handled.
-    pub position: usize,
-    /// The encoded result, or why there is none.
-    pub result: Result<Vec<u8>, SendError>,
+/// A request to the leader of a partition.
+#[expect(clippy::large_enum_variant, reason = "a box would cost each command an allocation")]
+pub enum Request<G: Guests, C> {
+    /// A request that waits in the entity's mailbox.
+    Entity(EntityRequest),
+    /// An operator's request, which needs no code of the entity.
+    Operation(Operation<G, C>),
 }
 
 /// The result of an append action.
@@ -153,7 +149,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     /// even without new inputs.
     pub fn turn<S: StoreReader>(
         &mut self,
-        inputs: Inputs<G::Component, C>,
+        inputs: Inputs<G, C>,
         context: &mut Context<'_, G, S>,
         actions: &mut Vec<Action<C>>,
     ) -> bool {
@@ -173,12 +169,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             respond(actions, self.read_index.finish_confirmation(id, is_leader, &reason));
         }
         for envelope in inputs.requests {
-            match self.own_response(&envelope.request, context) {
-                None => self.input(Input::Request(envelope), context),
-                Some(response) => {
-                    actions.push(Action::Respond { caller: envelope.caller, response });
-                }
-            }
+            self.take_request(envelope, context, actions);
         }
         self.take_send_results(inputs.send_results, inputs.applied, context, actions);
         self.read_subscribed_events(inputs.applied, context);
@@ -263,35 +254,25 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         timers.next_wake().into_iter().chain(engine.next_wake()).min()
     }
 
-    /// The response to a request that the engine doesn't get.
-    fn own_response<S>(
-        &self,
-        request: &EntityRequest,
-        context: &Context<'_, G, S>,
-    ) -> Option<Response> {
-        let Some(leadership) = &self.leadership else {
-            return Some(Response::Unavailable((context.unavailable_reason)()));
+    fn take_request<S: StoreReader>(
+        &mut self,
+        RequestEnvelope { request, deadline, caller }: RequestEnvelope<C, Request<G, C>>,
+        context: &mut Context<'_, G, S>,
+        actions: &mut Vec<Action<C>>,
+    ) {
+        let Some(LeaderTerm { engine, outbox, timers, .. }) = &mut self.leadership else {
+            let response = Response::Unavailable((context.unavailable_reason)());
+            return actions.push(Action::Respond { caller, response });
         };
+        let cx = &mut engine_context(context, &mut self.engine_actions);
         match request {
-            EntityRequest::TimerFailures(address) => {
-                Some(Response::TimerFailures(leadership.timers.failures_of(address)))
+            Request::Entity(EntityRequest::Command(command)) if outbox.quotas.refuses(&command) => {
+                actions.push(Action::Respond { caller, response: Response::MailboxFull });
             }
-            EntityRequest::Command(command)
-                if matches!(command.origin, Origin::Subscription(..)) =>
-            {
-                leadership
-                    .outbox
-                    .quotas
-                    .refuses_events_to(&command.address)
-                    .then_some(Response::MailboxFull)
+            Request::Entity(request) => {
+                engine.step(Input::Request(RequestEnvelope { request, deadline, caller }), cx);
             }
-            // Entities that send to each other could otherwise block each other.
-            EntityRequest::Command(command) if !command.request_id.is_for_effect() => leadership
-                .outbox
-                .quotas
-                .refuses_commands_to(&command.address)
-                .then_some(Response::MailboxFull),
-            _ => None,
+            Request::Operation(operation) => Leader::run(engine, timers, operation, caller, cx),
         }
     }
 
@@ -355,6 +336,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             // The store has failed for good, so another node will lead the partition.
             tracing::debug!(%fault, "the events of a partition can't be read");
         }
+        if subscriptions.awaits_store() {
+            self.engine_actions.push(Action::ApplyForSubscriptions);
+        }
         if subscriptions.must_record() && (context.disk_shortage)().is_none() {
             engine.append_batch();
         }
@@ -365,7 +349,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         leadership.is_some_and(|leadership| leadership.subscriptions.needs_turn())
     }
 
-    /// Sends the messages and HTTP requests of committed outcomes.
+    /// Sends the requests of committed outcomes.
     fn send_messages<S>(&mut self, context: &Context<'_, G, S>, actions: &mut Vec<Action<C>>) {
         let Some(leadership) = &mut self.leadership else { return };
         let deliveries = leadership.outbox.start_sending((context.clock)());
@@ -413,7 +397,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                     if let Some(shortage) = (context.disk_shortage)() {
                         self.refused = Some((batch, AppendError::DiskFull(shortage)));
                     } else if let Some(leadership) = &mut self.leadership {
-                        leadership.subscriptions.cache_events(batch, appended_at, &items);
+                        leadership.subscriptions.batch_appended(batch, &items);
                         items.extend(leadership.subscriptions.take_unrecorded(batch));
                         let completed = leadership.outbox.take_unrecorded();
                         let effects = effects_of(&items);
@@ -622,26 +606,6 @@ impl<G: Guests, C> LeaderTerm<G, C> {
         let effects = self.in_flight.back().map(|batch| batch.effects.clone());
         self.add_effects(index, effects.unwrap_or_default());
     }
-}
-
-/// The items that record completed effects and dead letters. The results of deferred commands are kept until
-/// `expires_at`.
-fn completion_items(effects: &[CompletedEffect], expires_at: TimestampMs) -> Vec<Item> {
-    let dead_letters = effects.iter().filter_map(|effect| {
-        let DeadLetter { reason, response, .. } = effect.dead_letter.clone()?;
-        Some(Item::DeadLetter { id: effect.id, reason, response })
-    });
-    let deferred = effects.iter().filter_map(|effect| {
-        let DeferredResult { address, request_id, result } = effect.deferred.clone()?;
-        Some(Item::DeferredResult { address, request_id, result, expires_at })
-    });
-    let mut items: Vec<_> = deferred.chain(dead_letters).collect();
-    let completed = effects.iter().filter(|effect| effect.dead_letter.is_none());
-    let completed: Vec<_> = completed.map(|effect| effect.id).collect();
-    if !completed.is_empty() {
-        items.push(Item::CompletedEffects(completed));
-    }
-    items
 }
 
 /// The effects of a log entry. The entry isn't known yet.

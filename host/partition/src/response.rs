@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use stead_model::{Rejection, SequenceNumber, TimerFailure};
+use stead_model::{Rejection, SequenceNumber};
 
 use crate::GuestFault;
 
-/// The response to an [`EntityRequest`](stead_model::EntityRequest).
+/// The response to a [`Request`](crate::Request).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
     /// The reply to a command, whose outcome is durable.
@@ -24,12 +24,11 @@ pub enum Response {
     SnapshotStored(SequenceNumber),
     /// No snapshot was stored, and why.
     SnapshotRefused(String),
-    /// An operator's change of a timer or a dead letter is durable.
-    ChangeRecorded,
-    /// The entity's activation status.
-    Status(Box<ActivationStatus>),
-    /// The entity's timers whose commands have failed.
-    TimerFailures(Vec<TimerFailure>),
+    /// An [`Operation`](crate::Operation) has run, and its changes are durable.
+    OperationDone {
+        /// Whether its result is correct only if this node still leads the partition.
+        needs_read_index: bool,
+    },
     /// The entity rejected the command or query.
     Rejected(Rejection),
     /// No such type is deployed.
@@ -78,8 +77,8 @@ impl Response {
     pub fn needs_read_index(&self) -> bool {
         match self {
             Self::Reply { origin, .. } => *origin != ReplyOrigin::Recorded,
+            Self::OperationDone { needs_read_index } => *needs_read_index,
             Self::QueryReply(_)
-            | Self::Status(_)
             | Self::Rejected(_)
             | Self::RequestIdReused
             | Self::CircuitOpen { .. }
@@ -87,8 +86,6 @@ impl Response {
             | Self::ActivationFailed(_)
             | Self::SnapshotRefused(_) => true,
             Self::SnapshotStored(_)
-            | Self::ChangeRecorded
-            | Self::TimerFailures(_)
             | Self::UnknownType
             | Self::UnknownName { .. }
             | Self::MailboxFull

@@ -1,5 +1,7 @@
 //! How long a partition waits before it sends a failed command again.
 
+use stead_model::Backoff;
+
 /// The delay after the first failure.
 pub const RETRY_DELAY_MIN_MS: u64 = 100;
 /// The longest delay.
@@ -7,8 +9,8 @@ pub const RETRY_DELAY_MAX_MS: u64 = 30_000;
 
 /// The delay after some failures. It doubles with each, up to the maximum.
 pub fn retry_delay_ms(failures: u32) -> u64 {
-    let doublings = failures.saturating_sub(1).min(16);
-    RETRY_DELAY_MIN_MS.saturating_mul(1 << doublings).min(RETRY_DELAY_MAX_MS)
+    let backoff = Backoff::from_millis(RETRY_DELAY_MIN_MS, RETRY_DELAY_MAX_MS);
+    u64::try_from(backoff.delay(failures.saturating_sub(1)).as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Adds up to half of a delay, so that requests that failed together aren't repeated together.

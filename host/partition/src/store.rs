@@ -9,7 +9,7 @@ use stead_model::{
     TimerId, TimerPosition, TimerSchedule, TimestampMs, TraceContext, TypeVersion,
 };
 
-/// Reads what has been applied to the partition's store.
+/// Reads what has been applied to the partition's store. Only [`Self::feed`] may show more.
 pub trait StoreReader {
     /// An entity's sequence numbers; `None` if the entity has never recorded an outcome.
     fn entity(&self, address: &Address) -> Result<Option<EntityRecord>, StoreFault>;
@@ -80,7 +80,7 @@ pub trait StoreReader {
     ) -> Result<SubscriptionCursor, StoreFault>;
 
     /// The events of a type after a position, in the order of the log: as many as fit in both limits, but at least
-    /// one.
+    /// one. A reader near the end of the feed also gets the events that are committed and not yet applied.
     fn feed(
         &self,
         after: FeedPosition,
@@ -97,8 +97,10 @@ pub struct FeedPage {
     pub events: Vec<FeedEvent>,
     /// Where to continue.
     pub position: FeedPosition,
-    /// Whether the store has no further events at present.
+    /// Whether there are no further events at present.
     pub is_last: bool,
+    /// Whether the feed was read up to the last committed entry, and not only up to the last applied entry.
+    pub is_from_log: bool,
 }
 
 /// An event of the feed.

@@ -5,7 +5,8 @@
 //! cause and the subscription's new position in the feed. So each event causes one message, also if the leader fails.
 //! From then on, the outbox sends the messages like those of entities.
 //!
-//! A subscription reads older events from the store, and the newest events from the [`FeedCache`].
+//! A subscription that has caught up gets events as soon as they are committed. It passes the entries without subscribed
+//! events, and doesn't read them.
 //!
 //! **Back-pressure.** A subscription reads only while few of its messages are pending. So a slow subscriber doesn't fill
 //! the outbox, which would block the callers of the partition.
@@ -13,17 +14,16 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::collections::{BTreeMap, VecDeque, btree_map::Entry};
 
 use stead_model::{
     DeployedSubscription, EntityType, EntryId, EventMessage, EventNames, FeedPosition, Item,
     KeyError, LogIndex, Manifest, SubscriptionControls, SubscriptionCursor, SubscriptionId,
-    TimestampMs,
 };
 
 use crate::{
     BatchNumber, FeedEvent, FeedPage, PlantedBug, ProblemKind, StoreFault, StoreReader,
-    SubscriptionProblem, feed_cache::FeedCache, outbox::Outbox,
+    SubscriptionProblem, outbox::Outbox,
 };
 
 /// The most events that a subscription reads at once.
@@ -45,7 +45,10 @@ pub struct Subscriptions {
     first: usize,
     /// The store's applied index at the last read.
     applied: LogIndex,
-    cache: FeedCache,
+    /// The last entry that this leader has committed.
+    committed: LogIndex,
+    /// The batches in flight that have no events for the present subscriptions, oldest first.
+    unsubscribed: VecDeque<BatchNumber>,
     /// The names of the events of each type that this node has loaded.
     pub event_names: BTreeMap<EntityType, EventNames>,
     /// The problems that the node has not taken yet.
@@ -71,6 +74,8 @@ struct FeedReader {
     in_flight: Option<BatchNumber>,
     /// The entry up to which all events are read. `None` if the last read left events unread.
     caught_up_at: Option<LogIndex>,
+    /// Whether the feed shows this reader only applied entries.
+    is_behind_log: bool,
     /// Whether the reader needs another turn.
     is_ready: bool,
     /// Whether the settings have changed since the cursor was recorded. The next leader must not apply the new settings
@@ -86,9 +91,9 @@ impl Subscriptions {
     /// Takes the subscriptions of a deployed type. They replace those of its previous version.
     pub fn deploy(&mut self, manifest: &Manifest, controls: &SubscriptionControls) {
         self.undeploy(&manifest.entity_type);
+        // The batches in flight may have events for a new, changed or resumed subscription.
+        self.unsubscribed.clear();
         for subscription in manifest.deployed_subscriptions(controls) {
-            // The cache may lack the events of a new, changed or resumed subscription.
-            self.cache.clear();
             let id = subscription.id.clone();
             let known = self.readers.iter_mut().find(|reader| reader.id == id);
             if let Some(reader) = known {
@@ -107,6 +112,7 @@ impl Subscriptions {
                 messages: Vec::new(),
                 in_flight: None,
                 caught_up_at: None,
+                is_behind_log: false,
                 is_ready: false,
                 is_changed: false,
             });
@@ -128,25 +134,32 @@ impl Subscriptions {
         self.readers.iter().filter(|reader| reader.subscription.is_some()).count()
     }
 
-    /// Caches the subscribed events of a batch that is appended to the log.
-    pub fn cache_events(&mut self, batch: BatchNumber, appended_at: TimestampMs, items: &[Item]) {
-        self.cache.append(batch, appended_at, items, |source, event| {
-            let mut active = self.readers.iter().filter_map(FeedReader::active_subscription);
-            active.any(|subscription| {
-                let includes = |name: &str| subscription.includes(name);
-                let is_alias = |names: &EventNames| names.others(&event.name).any(includes);
-                subscription.source == *source
-                    && (includes(&event.name) || self.event_names.get(source).is_some_and(is_alias))
-            })
-        });
+    /// Notes whether a batch that is appended to the log has subscribed events.
+    pub fn batch_appended(&mut self, batch: BatchNumber, items: &[Item]) {
+        let is_subscribed = |subscription: &DeployedSubscription| {
+            let includes = |name: &str| subscription.includes(name);
+            let names = self.event_names.get(&subscription.source);
+            Item::outcomes(items)
+                .filter(|(outcome, _)| outcome.address.entity_type == subscription.source)
+                .flat_map(|(outcome, is_marked)| outcome.feed_events(is_marked))
+                .any(|(_, event)| {
+                    includes(&event.name)
+                        || names.is_some_and(|names| names.others(&event.name).any(includes))
+                })
+        };
+        if !self.readers.iter().filter_map(FeedReader::active_subscription).any(is_subscribed) {
+            self.unsubscribed.push_back(batch);
+        }
     }
 
-    /// Whether a subscription needs committed entries that neither the cache nor the store has.
+    /// Whether a subscription needs committed entries that the feed shows only when they are applied.
     pub fn awaits_store(&self) -> bool {
-        let mut active =
-            self.readers.iter().filter(|reader| reader.active_subscription().is_some());
-        self.cache.evicted_through() > self.applied
-            && active.any(|reader| !reader.has_reached_cache(&self.cache))
+        self.readers.iter().any(|reader| {
+            let is_waiting = |through| (self.applied..self.committed).contains(&through);
+            reader.is_behind_log
+                && reader.caught_up_at.is_some_and(is_waiting)
+                && reader.active_subscription().is_some()
+        })
     }
 
     /// Reads events, as far as their messages fit into the outbox and a log entry. `applied` is the last
@@ -158,7 +171,6 @@ impl Subscriptions {
         outbox: &Outbox,
     ) -> Result<(), StoreFault> {
         self.applied = applied;
-        self.cache.evict_through(applied);
         self.readers.iter_mut().for_each(|reader| reader.is_ready = false);
         let mut bytes: usize = self.readers.iter().map(FeedReader::unrecorded_bytes).sum();
         let mut messages: usize = self.readers.iter().map(|reader| reader.messages.len()).sum();
@@ -170,7 +182,7 @@ impl Subscriptions {
             let Some(reader) = self.readers.get_mut(index) else { continue };
             let is_active = reader.active_subscription().is_some();
             if !is_active
-                || !reader.can_read(applied, &self.cache)
+                || !reader.can_read(applied, self.committed)
                 || !outbox.has_space_for(&reader.id)
             {
                 continue;
@@ -183,8 +195,7 @@ impl Subscriptions {
             let position = reader.next_position(store)?;
             let Some(subscription) = reader.active_subscription() else { continue };
             let source = &subscription.source;
-            let reads_cache = reader.has_reached_cache(&self.cache);
-            let page: &FeedPage = match pages.entry((position, source.clone(), reads_cache)) {
+            let page: &FeedPage = match pages.entry((position, source.clone())) {
                 Entry::Occupied(page) => page.into_mut(),
                 Entry::Vacant(page) => {
                     let limits = outbox.quotas.subscription_limits();
@@ -192,10 +203,7 @@ impl Subscriptions {
                         limits.effects_max.min(READ_EVENTS_MAX),
                         limits.bytes_max.min(READ_BYTES_MAX),
                     );
-                    page.insert(match reads_cache {
-                        true => self.cache.read(position, source, count_max, bytes_max),
-                        false => store.feed(position, source, count_max, bytes_max)?,
-                    })
+                    page.insert(store.feed(position, source, count_max, bytes_max)?)
                 }
             };
             let names = self.event_names.get(source).unwrap_or(&no_names);
@@ -218,11 +226,11 @@ impl Subscriptions {
                 is_failover && self.planted_bug == Some(PlantedBug::EventSkippedAfterFailover);
             reader.messages = caused.skip(usize::from(skips)).collect();
             reader.position = Some(page.position);
-            // When the store has applied later entries, the reader returns to the store. That advances the reader's
-            // position past the events that are not cached.
-            let end = if reads_cache { self.cache.end_index() } else { applied };
+            // From a later position, the next read may reach the log.
+            reader.is_behind_log = !page.is_from_log && page.position == position;
+            let end = if page.is_from_log { applied.max(self.committed) } else { applied };
             reader.caught_up_at = page.is_last.then_some(end);
-            reader.is_ready = reader.can_read(applied, &self.cache);
+            reader.is_ready = reader.can_read(applied, self.committed);
             bytes += reader.unrecorded_bytes();
             messages += reader.messages.len();
         }
@@ -265,14 +273,18 @@ impl Subscriptions {
         items
     }
 
-    /// Makes the events of a committed batch readable. The batch's messages must be in the outbox already.
+    /// Lets the subscriptions read a committed batch. The batch's messages must be in the outbox already.
     pub fn batch_committed(&mut self, batch: BatchNumber, entry: EntryId, outbox: &Outbox) {
-        self.cache.commit(batch, entry);
+        // Batches are committed in order, so no commit of an earlier batch will be reported.
+        self.unsubscribed.retain(|unsubscribed| *unsubscribed >= batch);
+        let has_events = self.unsubscribed.pop_front_if(|oldest| *oldest == batch).is_none();
+        self.committed = self.committed.max(entry.index);
         for reader in &mut self.readers {
             reader.in_flight = reader.in_flight.filter(|in_flight| *in_flight > batch);
+            reader.follow(entry, has_events);
             // Readers that found no space in the batch can read now, too.
             reader.is_ready = reader.active_subscription().is_some()
-                && reader.can_read(self.applied, &self.cache)
+                && reader.can_read(self.applied, self.committed)
                 && outbox.has_space_for(&reader.id);
         }
     }
@@ -328,15 +340,24 @@ impl FeedReader {
         Ok(self.position.unwrap_or_default())
     }
 
-    /// Whether the reader has read all events before those of the cache.
-    fn has_reached_cache(&self, cache: &FeedCache) -> bool {
-        // A position may be in the middle of an entry, so only earlier entries are read completely.
-        self.caught_up_at.is_some_and(|through| through >= cache.evicted_through())
-            || self.position.is_some_and(|position| position.entry.index > cache.evicted_through())
+    /// Moves a reader that has caught up to the next committed entry, or past it if it has no subscribed events. So
+    /// the reader needs no earlier entry, which may have left the log.
+    fn follow(&mut self, entry: EntryId, has_events: bool) {
+        let is_next = self.caught_up_at.is_some_and(|through| through.next() == entry.index);
+        if !is_next || !self.messages.is_empty() || self.active_subscription().is_none() {
+            return;
+        }
+        assert!(self.position.is_some(), "a reader that has caught up has a position");
+        let number = if has_events { 0 } else { u32::MAX };
+        self.position = self.position.max(Some(FeedPosition { entry, number }));
+        self.is_behind_log = false;
+        if !has_events {
+            self.caught_up_at = Some(entry.index);
+        }
     }
 
-    fn can_read(&self, applied: LogIndex, cache: &FeedCache) -> bool {
-        let end = if self.has_reached_cache(cache) { cache.end_index() } else { applied };
+    fn can_read(&self, applied: LogIndex, committed: LogIndex) -> bool {
+        let end = if self.is_behind_log { applied } else { applied.max(committed) };
         let is_caught_up = self.caught_up_at.is_some_and(|through| through >= end);
         !is_caught_up && self.messages.is_empty() && self.in_flight.is_none()
     }

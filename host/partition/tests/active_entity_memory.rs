@@ -140,7 +140,7 @@ impl StoreReader for EmptyStore {
         _: usize,
         _: usize,
     ) -> Result<FeedPage, StoreFault> {
-        Ok(FeedPage { events: vec![], position, is_last: true })
+        Ok(FeedPage { events: vec![], position, is_last: true, is_from_log: false })
     }
 
     fn entity(&self, _: &Address) -> Result<Option<EntityRecord>, StoreFault> {

@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use stead_model::{Address, EntityType, TimestampMs};
+use stead_model::{Address, Backoff, EntityType, TimestampMs};
 
 use super::{Engine, EngineContext, entities::EntityKey};
 use crate::{
@@ -50,8 +50,8 @@ impl CircuitBreakers {
         let breaker = self.0.entry(address.clone()).or_default();
         breaker.timeouts = breaker.timeouts.saturating_add(1);
         if let Some(earlier_pauses) = breaker.timeouts.checked_sub(TIMEOUTS_MAX) {
-            let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(earlier_pauses));
-            breaker.retry_at = now.plus_ms(milliseconds(pause.min(PAUSE_MAX)));
+            let pause = Backoff::new(PAUSE_MIN, PAUSE_MAX).delay(earlier_pauses);
+            breaker.retry_at = now.plus_ms(milliseconds(pause));
         }
         let is_charged = breaker.timeouts == 1 && now >= breaker.charged_until;
         if is_charged {
@@ -61,7 +61,7 @@ impl CircuitBreakers {
     }
 
     /// How long requests to an entity are refused; `None` if its circuit is closed.
-    fn open_ms(&self, address: &Address, now: TimestampMs) -> Option<u64> {
+    pub(super) fn open_ms(&self, address: &Address, now: TimestampMs) -> Option<u64> {
         let left_ms = self.0.get(address)?.retry_at.get().saturating_sub(now.get());
         // A longer pause means that the clock was set back.
         (1..=milliseconds(PAUSE_MAX)).contains(&left_ms).then_some(left_ms)
@@ -122,19 +122,10 @@ impl<G: Guests, C> Engine<G, C> {
             }
             return Ok(Some(budget.start_call(calls_max * 2, cx.now)?));
         }
-        if let Some(retry_after_ms) = self.circuit_open_ms(&entity.address, cx) {
+        if let Some(retry_after_ms) = self.circuit_breakers.open_ms(&entity.address, cx.now) {
             return Err(StartCallError::circuit_open(CircuitScope::Entity, retry_after_ms));
         }
         Ok(Some(budget.start_call(calls_max, cx.now)?))
-    }
-
-    /// How long requests to an entity are refused; `None` if its circuit is closed.
-    pub(super) fn circuit_open_ms<S>(
-        &self,
-        address: &Address,
-        cx: &EngineContext<'_, G, S, C>,
-    ) -> Option<u64> {
-        self.circuit_breakers.open_ms(address, cx.now)
     }
 
     /// Counts a call that reached its time limit.

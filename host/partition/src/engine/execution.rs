@@ -121,12 +121,8 @@ impl<G: Guests, C> Engine<G, C> {
             EntityRequest::TakeSnapshot(_) => {
                 self.take_snapshot(key, SnapshotPurpose::Store, Some(caller), cx);
             }
-            // These are answered without the entity.
-            EntityRequest::Inspect(_)
-            | EntityRequest::DiscardSnapshot(_)
-            | EntityRequest::TimerFailures(_)
-            | EntityRequest::CancelTimer(..)
-            | EntityRequest::ResolveDeadLetter { .. } => {
+            // It is answered without the entity.
+            EntityRequest::DiscardSnapshot(_) => {
                 cx.respond(caller, Response::Unavailable("the node is stopping".into()));
             }
         }

@@ -13,6 +13,7 @@ mod execution;
 mod guest_faults;
 mod instances;
 mod mailboxes;
+mod operations;
 mod passivation;
 mod recorded_answers;
 mod replay;
@@ -28,10 +29,9 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use stead_model::{
-    Address, EntityRequest, EntryId, FormatLevel, Item, MessageStream, Term, TimestampMs,
-};
+use stead_model::{Address, EntryId, FormatLevel, MessageStream, Term, TimestampMs};
 
+pub use self::operations::{Leader, Operation};
 use self::{
     batches::Batches,
     budget_queue::BudgetQueue,
@@ -44,12 +44,9 @@ use self::{
     types::Types,
 };
 use crate::{
-    Action, ActivationStatus, BatchNumber, Counters, EngineConfig, Guests, Input, PlantedBug,
-    RequestEnvelope, Response, ServiceChange, StoreReader,
+    Action, BatchNumber, Counters, EngineConfig, Guests, Input, PlantedBug, Response,
+    ServiceChange, StoreReader,
 };
-
-/// The approximate size of an operator's change, without texts.
-const CHANGE_BYTES: usize = 64;
 
 /// What an engine may use during a step or a turn, and where it puts its actions.
 pub struct EngineContext<'a, G, S, C> {
@@ -165,7 +162,7 @@ impl<G: Guests, C> Engine<G, C> {
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
         match input {
-            Input::Request(envelope) => self.request(envelope, cx),
+            Input::Request(envelope) => self.admit(envelope, cx),
             Input::Committed { through } => {
                 for (caller, response) in self.batches.commit(through) {
                     cx.respond(caller, response);
@@ -224,42 +221,6 @@ impl<G: Guests, C> Engine<G, C> {
             memory_bytes: self.instances.memory_bytes(guests) as u64,
             ..self.counters
         }
-    }
-
-    fn request<S: StoreReader>(
-        &mut self,
-        envelope: RequestEnvelope<C>,
-        cx: &mut EngineContext<'_, G, S, C>,
-    ) {
-        match &envelope.request {
-            EntityRequest::Inspect(address) => {
-                let status = self.activation_status(address, cx);
-                cx.respond(envelope.caller, Response::Status(Box::new(status)));
-            }
-            // Operators change these also if the type isn't deployed.
-            EntityRequest::CancelTimer(address, name) if self.refusal().is_none() => {
-                self.batches.change_timer(address, name);
-                let item = Item::CancelledTimer(address.clone(), name.clone());
-                self.append_change(item, name.len(), envelope.caller, cx);
-            }
-            EntityRequest::ResolveDeadLetter { id, is_retried, .. } if self.refusal().is_none() => {
-                let item = Item::ResolvedDeadLetter { id: *id, is_retried: *is_retried };
-                self.append_change(item, 0, envelope.caller, cx);
-            }
-            _ => self.admit(envelope, cx),
-        }
-    }
-
-    /// Appends an operator's change, and responds when it is committed.
-    fn append_change<S>(
-        &mut self,
-        item: Item,
-        text_bytes: usize,
-        caller: C,
-        cx: &mut EngineContext<'_, G, S, C>,
-    ) {
-        self.batches.push(item, CHANGE_BYTES + text_bytes);
-        self.respond_after(self.batches.open_number(), caller, Response::ChangeRecorded, cx);
     }
 
     /// Whether the open batch takes more items, and more responses may wait for a commit.
@@ -344,49 +305,6 @@ impl<G: Guests, C> Engine<G, C> {
         match self.entities.get(key)?.activation {
             Activation::Active { instance, .. } => Some(instance),
             _ => None,
-        }
-    }
-
-    fn activation_status<S>(
-        &self,
-        address: &Address,
-        cx: &EngineContext<'_, G, S, C>,
-    ) -> ActivationStatus {
-        let quarantined = self.instances.is_quarantined(address, cx.now);
-        let circuit_open_ms = self.circuit_open_ms(address, cx);
-        let entity = self.entities.find(address).and_then(|key| self.entities.get(key));
-        let deployed = self.types.get(&address.entity_type);
-        let replay_mismatch = deployed.and_then(|deployed| deployed.replay_mismatch.clone());
-        let Some(entity) = entity else {
-            return ActivationStatus {
-                quarantined,
-                circuit_open_ms,
-                replay_mismatch,
-                ..Default::default()
-            };
-        };
-        let instance = match entity.activation {
-            Activation::Active { instance, .. } if self.instances.exists(instance) => {
-                Some(instance)
-            }
-            _ => None,
-        };
-        let active = instance.is_some();
-        let memory = instance.map(|instance| self.instances.memory_bytes_of(instance, cx.guests));
-        ActivationStatus {
-            active,
-            instance_memory_bytes: memory.map(|bytes| bytes as u64),
-            last_sequence: active.then_some(entity.last_sequence),
-            queued: entity.mailbox_len(),
-            last_replay_events: active.then_some(u64::from(entity.replayed_events)),
-            last_replay_us: active.then_some(u64::from(entity.replayed_us)),
-            quarantined,
-            circuit_open_ms,
-            activation_error: match &entity.activation {
-                Activation::Failed(failure) => Some(failure.reason.as_ref().to_owned()),
-                _ => None,
-            },
-            replay_mismatch,
         }
     }
 }

@@ -81,10 +81,6 @@ pub fn unknown_name<G: Guests>(types: &Types<G>, request: &EntityRequest) -> Opt
         EntityRequest::Command(_)
         | EntityRequest::Query(_)
         | EntityRequest::TakeSnapshot(_)
-        | EntityRequest::DiscardSnapshot(_)
-        | EntityRequest::TimerFailures(_)
-        | EntityRequest::Inspect(_)
-        | EntityRequest::CancelTimer(..)
-        | EntityRequest::ResolveDeadLetter { .. } => None,
+        | EntityRequest::DiscardSnapshot(_) => None,
     }
 }

@@ -3,7 +3,7 @@
 //! Each message names its predecessor. The receiver refuses a message unless it has accepted the predecessor. So a
 //! failed or rejected message is never overtaken.
 
-use stead_model::{EffectId, OutgoingRequest};
+use stead_model::EffectId;
 
 use super::{Outbox, PendingRequest};
 
@@ -11,13 +11,13 @@ use super::{Outbox, PendingRequest};
 const FOLLOWING_BYTES_MAX: usize = 64 << 10;
 
 impl Outbox {
-    /// The messages to send together with `first`, which is the oldest request of its pair.
+    /// The messages to send together with `first`, which is the oldest request with its ordering key.
     pub(super) fn pipeline_behind(&self, first: EffectId, count_max: usize) -> Vec<EffectId> {
         // After a failure or a rejection, another is likely, and the receiver would refuse the rest. So send the message alone.
         let can_start_pipeline = |first: &PendingRequest| {
             first.can_be_pipelined() && first.failures == 0 && !first.follows_rejection
         };
-        if !self.messages.get(&first).is_some_and(can_start_pipeline) {
+        if !self.requests.get(&first).is_some_and(can_start_pipeline) {
             return Vec::new();
         }
         let mut bytes = 0;
@@ -31,24 +31,23 @@ impl Outbox {
     /// Lets the message behind a rejected one be sent alone.
     pub(super) fn mark_next_after_rejection(&mut self, rejected: EffectId) {
         let Some((next, _)) = self.queued_behind(rejected).next() else { return };
-        self.messages.entry(next).and_modify(|next| next.follows_rejection = true);
+        self.requests.entry(next).and_modify(|next| next.follows_rejection = true);
     }
 
-    /// The requests behind the oldest request of a pair, in order.
+    /// The requests behind the oldest request with an ordering key, in order.
     pub(super) fn queued_behind(
         &self,
         first: EffectId,
     ) -> impl Iterator<Item = (EffectId, &PendingRequest)> {
-        let pair = self.messages.get(&first).map(|first| (first.from.clone(), first.receiver()));
-        let queue = pair.and_then(|pair| self.pairs.get(&pair)).into_iter().flatten();
-        queue.skip(1).filter_map(|id| Some((*id, self.messages.get(id)?)))
+        let queue = self.requests.get(&first).and_then(|first| self.ordered.get(&first.key));
+        queue.into_iter().flatten().skip(1).filter_map(|id| Some((*id, self.requests.get(id)?)))
     }
 }
 
 impl PendingRequest {
     /// Whether this is a message whose reply nobody needs.
     fn can_be_pipelined(&self) -> bool {
-        let OutgoingRequest::Message(message) = &self.request else { return false };
-        self.request.respond_with().is_none() && message.deferred_by(&self.from).is_none()
+        let Some(message) = self.request.as_message() else { return false };
+        message.respond_with.is_none() && message.deferred_by(&self.key.from).is_none()
     }
 }

@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use stead_model::{Address, SubscriptionId};
+use stead_model::{Address, Command, Origin, SubscriptionId};
+
+use super::OrderingKey;
 
 /// The largest quota of one subscription. The events that it has read last may exceed it.
-pub(super) const SUBSCRIPTION_MAX: OutboxLimits =
-    OutboxLimits { effects_max: 256, bytes_max: 1 << 20 };
+const SUBSCRIPTION_MAX: OutboxLimits = OutboxLimits { effects_max: 256, bytes_max: 1 << 20 };
 /// The reserve for events, as a multiple of the outbox's limits. Only very large or retried events fill it.
 const EVENT_RESERVE: usize = 4;
 
@@ -66,17 +67,26 @@ impl Quotas {
         self.subscription_limits
     }
 
+    /// Whether a command is refused, because its entity or the partition has too many pending messages.
+    pub fn refuses(&self, command: &Command) -> bool {
+        match command.origin {
+            Origin::Subscription(..) => self.refuses_events_to(&command.address),
+            // Entities that send to each other could otherwise block each other.
+            _ => !command.request_id.is_for_effect() && self.refuses_commands_to(&command.address),
+        }
+    }
+
     /// Whether callers' commands to an entity are refused, because it has too many pending messages. The fuller the
     /// outbox, the fewer it may have.
     pub fn refuses_commands_to(&self, entity: &Address) -> bool {
-        self.refuses(entity, if self.is_half_full() { 1 } else { self.limits.effects_max / 16 })
+        self.exceeds(entity, if self.is_half_full() { 1 } else { self.limits.effects_max / 16 })
     }
 
     /// The same for the events of subscriptions. They are refused much earlier, so that a slow stage of a pipeline
     /// delays only the stages before it.
     pub fn refuses_events_to(&self, entity: &Address) -> bool {
         let is_quarter_full = self.load().exceeds_part(self.limits, 4);
-        self.refuses(entity, if is_quarter_full { 1 } else { self.limits.effects_max.div_ceil(64) })
+        self.exceeds(entity, if is_quarter_full { 1 } else { self.limits.effects_max.div_ceil(64) })
     }
 
     /// Whether a subscription is within its quota. Half of the reserve is left for retried events.
@@ -94,18 +104,13 @@ impl Quotas {
     }
 
     /// Counts a message of an entity, or an event of a subscription.
-    pub(super) fn add(
-        &mut self,
-        from: &Address,
-        subscription: Option<&SubscriptionId>,
-        bytes: usize,
-    ) {
-        if let Some(id) = subscription {
+    pub(super) fn add(&mut self, key: &OrderingKey, bytes: usize) {
+        if let Some(id) = &key.subscription {
             self.events.add(bytes);
             self.subscriptions.entry(id.clone()).or_default().add(bytes);
         } else {
             self.messages.add(bytes);
-            *self.senders.entry(from.clone()).or_default() += 1;
+            *self.senders.entry(key.from.clone()).or_default() += 1;
         }
     }
 
@@ -114,20 +119,15 @@ impl Quotas {
         self.messages.bytes += bytes;
     }
 
-    pub(super) fn remove(
-        &mut self,
-        from: &Address,
-        subscription: Option<&SubscriptionId>,
-        bytes: usize,
-    ) {
-        if let Some(own) = subscription.and_then(|id| self.subscriptions.get_mut(id)) {
+    pub(super) fn remove(&mut self, key: &OrderingKey, bytes: usize) {
+        if let Some(own) = key.subscription.as_ref().and_then(|id| self.subscriptions.get_mut(id)) {
             self.events.remove(bytes);
             own.remove(bytes);
-        } else if let Some(count) = self.senders.get_mut(from) {
+        } else if let Some(count) = self.senders.get_mut(&key.from) {
             self.messages.remove(bytes);
             *count -= 1;
             if *count == 0 {
-                self.senders.remove(from);
+                self.senders.remove(&key.from);
             }
         }
     }
@@ -137,7 +137,7 @@ impl Quotas {
         self.messages.bytes + self.events.bytes
     }
 
-    fn refuses(&self, entity: &Address, own_max: usize) -> bool {
+    fn exceeds(&self, entity: &Address, own_max: usize) -> bool {
         self.is_full() || self.senders.get(entity).is_some_and(|own| *own >= own_max)
     }
 

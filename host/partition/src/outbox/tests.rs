@@ -1,12 +1,18 @@
-use stead_model::{Sender, Term};
+use stead_model::{
+    Address, Command, Effect, EntryId, HttpRequest, Message, MessageId, Rejection, RequestId,
+    SendPolicy, Sender, Term, TraceContext,
+};
 
 use super::*;
 use crate::{
+    Delivery, SendError,
     engine::tests::memory_store::MemoryStore,
     retry_delay::{RETRY_DELAY_MAX_MS, RETRY_DELAY_MIN_MS},
 };
 
 const LIMITS: OutboxLimits = OutboxLimits { effects_max: 32, bytes_max: 1 << 20 };
+const SENDING_MAX: usize = SendPolicy::COMMAND.sending_max;
+const RECEIVER_FAILURES_MAX: u32 = 8;
 const NOW: TimestampMs = TimestampMs(1_000_000);
 
 fn outbox(limits: OutboxLimits) -> Outbox {
@@ -386,7 +392,10 @@ fn http_effect(index: u64, respond_with: &str) -> PendingEffect {
 
 fn send_http(outbox: &mut Outbox, now: TimestampMs) -> Option<(String, MessageId)> {
     match outbox.start_sending(now).pop()? {
-        Delivery::Http(delivery) => Some((delivery.request.url.path().to_owned(), delivery.id)),
+        Delivery::Service(delivery) => match &delivery.request {
+            OutgoingRequest::Http(request) => Some((request.url.path().to_owned(), delivery.id)),
+            other => panic!("{other:?}"),
+        },
         other => panic!("{other:?}"),
     }
 }
@@ -436,10 +445,11 @@ fn http_request_is_repeated_for_the_given_time() {
         for now in (0..20_000).step_by(100).map(|ms| NOW.plus_ms(ms)) {
             for delivery in outbox.start_sending(now) {
                 match delivery {
-                    Delivery::GroupEvent(_) | Delivery::PipelinedMessages { .. } => {
+                    Delivery::PipelinedMessages { .. } => {
                         panic!("{delivery:?}")
                     }
-                    Delivery::Http(delivery) => {
+                    Delivery::Service(delivery) => {
+                        assert!(matches!(delivery.request, OutgoingRequest::Http(_)));
                         attempts += 1;
                         let error = SendError::Receiver("refused".into());
                         outbox.finish(delivery.id, 0, Err(error), now);

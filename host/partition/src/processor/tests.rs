@@ -5,7 +5,7 @@ use stead_model::{
     Attempt, Command, EntityRequest, LogIndex, Origin, Query, RequestId, Term, TimestampMs,
 };
 
-use super::{AppendResult, Context, Inputs, PartitionProcessor};
+use super::{AppendResult, Context, Inputs, PartitionProcessor, Request};
 use crate::{
     Action, ConfirmationId, EngineConfig, RequestEnvelope, Response, ServiceChange,
     engine::tests::{
@@ -24,7 +24,7 @@ struct Harness {
     disk_is_full: bool,
 }
 
-fn inputs(leader_term: Option<Term>) -> Inputs<Code, &'static str> {
+fn inputs(leader_term: Option<Term>) -> Inputs<NativeGuests, &'static str> {
     Inputs {
         changes: vec![],
         append_results: vec![],
@@ -36,12 +36,15 @@ fn inputs(leader_term: Option<Term>) -> Inputs<Code, &'static str> {
     }
 }
 
-fn request(caller: &'static str, request: EntityRequest) -> Inputs<Code, &'static str> {
+fn request(
+    caller: &'static str,
+    request: Request<NativeGuests, &'static str>,
+) -> Inputs<NativeGuests, &'static str> {
     let envelope = RequestEnvelope { request, deadline: TimestampMs(u64::MAX), caller };
     Inputs { requests: vec![envelope], ..inputs(Some(TERM)) }
 }
 
-fn command(caller: &'static str) -> Inputs<Code, &'static str> {
+fn command(caller: &'static str) -> Inputs<NativeGuests, &'static str> {
     let command = Command {
         address: address("a"),
         name: "add".into(),
@@ -51,13 +54,13 @@ fn command(caller: &'static str) -> Inputs<Code, &'static str> {
         trace: None,
         principal: None,
     };
-    request(caller, EntityRequest::Command(command))
+    request(caller, Request::Entity(EntityRequest::Command(command)))
 }
 
-fn query(caller: &'static str) -> Inputs<Code, &'static str> {
+fn query(caller: &'static str) -> Inputs<NativeGuests, &'static str> {
     let query =
         Query { address: address("a"), name: "show".into(), body: Bytes::new(), principal: None };
-    request(caller, EntityRequest::Query(query))
+    request(caller, Request::Entity(EntityRequest::Query(query)))
 }
 
 impl Harness {
@@ -74,7 +77,7 @@ impl Harness {
         harness
     }
 
-    fn turn(&mut self, inputs: Inputs<Code, &'static str>) -> Vec<Action<&'static str>> {
+    fn turn(&mut self, inputs: Inputs<NativeGuests, &'static str>) -> Vec<Action<&'static str>> {
         let (mut actions, disk_is_full) = (vec![], self.disk_is_full);
         let mut context = Context {
             clock: &|| TimestampMs(1),
@@ -116,6 +119,28 @@ fn command_reply_is_sent_after_its_append() {
         actions[..],
         [Action::Respond { caller: "caller", response: Response::Reply { .. } }]
     ));
+}
+
+#[test]
+fn operation_waits_for_its_commit_or_its_read_index() {
+    let mut harness = Harness::new();
+    let cancel = || Request::Operation(Box::new(|leader| leader.cancel_timer(&address("a"), "t")));
+    let actions = harness.turn(request("caller", cancel()));
+    let [Action::Append { batch, .. }] = actions[..] else { panic!("{actions:?}") };
+    let append_results = vec![AppendResult { term: TERM, batch, result: Ok(LogIndex(1)) }];
+    let actions = harness.turn(Inputs { append_results, ..inputs(Some(TERM)) });
+    let response = Response::OperationDone { needs_read_index: false };
+    assert_eq!(actions, [Action::Respond { caller: "caller", response }]);
+    let status =
+        Request::Operation(Box::new(|leader| drop(leader.activation_status(&address("a")))));
+    assert_eq!(
+        harness.turn(request("caller", status)),
+        [Action::ConfirmLeadership(ConfirmationId(1))]
+    );
+    let actions =
+        harness.turn(Inputs { changes: vec![ServiceChange::Drain], ..request("late", cancel()) });
+    let response = Response::Unavailable("the node is stopping".into());
+    assert_eq!(actions, [Action::Respond { caller: "late", response }]);
 }
 
 #[test]

@@ -26,15 +26,16 @@ fn position(index: u64) -> FeedPosition {
 }
 
 fn add_order(store: &MemoryStore, index: u64) {
+    store.feed.borrow_mut().push(order_event(index));
+}
+
+fn order_event(index: u64) -> (FeedPosition, FeedEvent) {
     let from = format!("order/{index}").parse().expect("an address");
     let trace = TraceContext::start(&from, &RequestId::Generated(1));
     let event = Event { name: "placed".into(), body: br#"{"customer": "ann"}"#.to_vec() };
     let (sequence, at) = (SequenceNumber(1), TimestampMs(index));
     let (recorded, version) = (RecordedEvent { from, sequence, at, event }, TypeVersion(0));
-    store
-        .feed
-        .borrow_mut()
-        .push((position(index), FeedEvent { recorded, version, term: Term(1), trace }));
+    (position(index), FeedEvent { recorded, version, term: Term(1), trace })
 }
 
 fn empty_outbox() -> Outbox {
@@ -275,15 +276,20 @@ impl Leader {
     fn subscribed_to(event: &str) -> Self {
         let mut subscriptions = Subscriptions::default();
         subscriptions.deploy(&manifest(event), &[].into());
-        Self { subscriptions, store: MemoryStore::default(), applied: 0 }
+        let store = MemoryStore::default();
+        store.log_begins.set(Some(LogIndex(0)));
+        Self { subscriptions, store, applied: 0 }
     }
 
     fn append(&mut self, index: u64, outcomes: Vec<OutcomeItem>) {
         let items: Vec<_> = outcomes.into_iter().map(Item::Outcome).collect();
-        self.subscriptions.cache_events(BatchNumber(index), TimestampMs(index), &items);
+        self.subscriptions.batch_appended(BatchNumber(index), &items);
     }
 
     fn commit(&mut self, index: u64) {
+        if index > self.applied {
+            self.store.unapplied_feed.borrow_mut().push(order_event(index));
+        }
         self.subscriptions.batch_committed(
             BatchNumber(index),
             position(index).entry,
@@ -298,6 +304,7 @@ impl Leader {
 
     fn apply_through(&mut self, index: u64) {
         (self.applied + 1..=index).for_each(|index| add_order(&self.store, index));
+        self.store.unapplied_feed.borrow_mut().retain(|(at, _)| *at > position(index));
         self.applied = index;
     }
 
@@ -342,8 +349,9 @@ fn event_is_sent_once_between_its_commit_and_its_apply() {
 }
 
 #[test]
-fn entry_with_an_unknown_outcome_is_read_from_the_store() {
+fn entry_that_the_log_does_not_show_is_read_from_the_store() {
     let mut leader = Leader::subscribed_to("placed");
+    leader.store.log_begins.set(Some(LogIndex(1)));
     leader.append(1, vec![order(1)]);
     leader.commit_order(2);
     assert!(leader.sent().is_empty() && leader.subscriptions.awaits_store());
@@ -352,7 +360,7 @@ fn entry_with_an_unknown_outcome_is_read_from_the_store() {
 }
 
 #[test]
-fn changed_subscription_gets_events_that_were_not_cached() {
+fn changed_subscription_gets_the_events_that_it_has_not_passed() {
     for is_committed_before in [true, false] {
         let mut leader = Leader::subscribed_to("paid");
         leader.append(1, vec![order(1)]);
@@ -364,31 +372,50 @@ fn changed_subscription_gets_events_that_were_not_cached() {
             leader.commit(1);
         }
         leader.commit_order(2);
-        assert!(leader.sent().is_empty());
-        leader.apply_through(1);
         assert_eq!(leader.sent(), [1, 2]);
     }
 }
 
 #[test]
-fn events_that_a_full_cache_evicts_are_read_from_the_store() {
+fn batch_in_flight_is_read_if_the_subscription_changes() {
+    let mut leader = Leader::subscribed_to("paid");
+    assert!(leader.sent().is_empty());
+    leader.commit_order(1);
+    leader.append(2, vec![order(2)]);
+    leader.subscriptions.deploy(&manifest("placed"), &[].into());
+    assert!(leader.sent().is_empty(), "the old settings have skipped the first event");
+    leader.commit(2);
+    assert_eq!(leader.sent(), [2]);
+}
+
+#[test]
+fn entries_without_subscribed_events_are_never_read() {
+    let mut leader = Leader::subscribed_to("paid");
+    assert!(leader.sent().is_empty());
+    let reads = leader.store.feed_reads.get();
+    (1..=3).for_each(|index| leader.commit_order(index));
+    assert!(!leader.subscriptions.needs_turn());
+    leader.apply_through(3);
+    assert_eq!((leader.sent(), leader.store.feed_reads.get()), (vec![], reads));
+}
+
+/// A checkpoint lets the log of an idle partition be purged, with the entry of the subscription's position.
+#[test]
+fn event_after_a_purge_of_the_log_does_not_wait_for_the_store() {
     let mut leader = Leader::subscribed_to("placed");
+    leader.apply_through(1);
+    assert_eq!(leader.sent(), [1]);
+    leader.store.log_begins.set(Some(LogIndex(2)));
+    leader.commit_order(2);
+    assert_eq!(leader.sent(), [2]);
+}
+
+#[test]
+fn events_that_have_left_the_log_are_read_from_the_store() {
+    let mut leader = Leader::subscribed_to("placed");
+    leader.store.log_begins.set(Some(LogIndex(18_000)));
     (1..=20_000).for_each(|index| leader.commit_order(index));
     assert!(leader.sent().is_empty() && leader.subscriptions.awaits_store());
     leader.apply_through(19_000);
     assert!(leader.sent().into_iter().eq(1..=20_000));
-}
-
-/// The next leader continues at this position in the store, which counts all events.
-#[test]
-fn position_counts_events_that_are_not_cached() {
-    let mut leader = Leader::subscribed_to("placed");
-    assert!(leader.sent().is_empty());
-    let other_type = OutcomeItem { address: "cart/1".parse().expect("an address"), ..order(1) };
-    let purged = OutcomeItem { lifecycle: Lifecycle::DeletedPurgingEvents, ..order(2) };
-    leader.append(1, vec![other_type, purged, order(3)]);
-    leader.commit(1);
-    leader.subscriptions.read(&leader.store, LogIndex(0), &empty_outbox()).expect("readable");
-    let third = FeedPosition { number: 3, ..position(1) };
-    assert_eq!(recorded(&mut leader.subscriptions), [(third, vec!["order/3".to_owned()])]);
 }

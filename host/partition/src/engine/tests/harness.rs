@@ -245,6 +245,10 @@ impl Harness {
         caller
     }
 
+    pub fn status(&self, address: &Address) -> crate::ActivationStatus {
+        self.engine.activation_status(address, &self.guests, self.now)
+    }
+
     /// Commits the oldest batch in the log.
     pub fn commit_one(&mut self) -> bool {
         let Some((batch, items)) = self.log.pop_front() else { return false };

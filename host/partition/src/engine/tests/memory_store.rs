@@ -7,9 +7,9 @@ use std::{
 };
 
 use stead_model::{
-    Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, Item, Lifecycle, OutcomeItem,
-    RequestId, SequenceNumber, SnapshotItem, SubscriptionCursor, SubscriptionId, TimerPosition,
-    TimerSchedule, TimestampMs,
+    Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, Item, Lifecycle, LogIndex,
+    OutcomeItem, RequestId, SequenceNumber, SnapshotItem, SubscriptionCursor, SubscriptionId,
+    TimerPosition, TimerSchedule, TimestampMs,
 };
 
 use crate::{
@@ -37,6 +37,10 @@ pub struct MemoryStore {
     pub timers_read: Rc<Cell<usize>>,
     /// The partition's feed. Tests add the events.
     pub feed: Rc<RefCell<Vec<(FeedPosition, FeedEvent)>>>,
+    /// The committed events that follow. Only readers at or after the entry `log_begins` get them.
+    pub unapplied_feed: Rc<RefCell<Vec<(FeedPosition, FeedEvent)>>>,
+    pub log_begins: Rc<Cell<Option<LogIndex>>>,
+    pub feed_reads: Rc<Cell<usize>>,
     /// A fault to inject: nothing can be read.
     pub is_damaged: Rc<RefCell<bool>>,
     /// A fault to inject: the next recorded reply can't be read.
@@ -264,11 +268,14 @@ impl StoreReader for MemoryStore {
         count_max: usize,
         _: usize,
     ) -> Result<FeedPage, StoreFault> {
-        let feed = self.feed.borrow();
-        let mut left = feed.iter().filter(|(position, _)| *position > after);
+        self.feed_reads.set(self.feed_reads.get() + 1);
+        let (feed, unapplied) = (self.feed.borrow(), self.unapplied_feed.borrow());
+        let is_from_log = self.log_begins.get().is_some_and(|first| after.entry.index >= first);
+        let unapplied = unapplied.iter().filter(|_| is_from_log);
+        let mut left = feed.iter().chain(unapplied).filter(|(position, _)| *position > after);
         let read: Vec<_> = left.by_ref().take(count_max).cloned().collect();
         let position = read.last().map_or(after, |(position, _)| *position);
         let events = read.into_iter().map(|(_, event)| event).collect();
-        Ok(FeedPage { events, position, is_last: left.next().is_none() })
+        Ok(FeedPage { events, position, is_last: left.next().is_none(), is_from_log })
     }
 }

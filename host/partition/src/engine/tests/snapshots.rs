@@ -92,11 +92,7 @@ fn state_that_replay_does_not_give_is_found_early() {
     assert_eq!(harness.execute_command("a", "add", "1"), "2 ");
     assert_eq!(harness.state("a"), "1 ", "the state by replay");
     for address in [address("a"), address("b")] {
-        let inspected = harness.request(EntityRequest::Inspect(address));
-        harness.settle();
-        let Some(Response::Status(status)) = harness.response(inspected) else {
-            panic!("a status")
-        };
+        let status = harness.status(&address);
         let mismatch = status.replay_mismatch.as_deref().expect("a mismatch");
         assert!(mismatch.contains("thing/a through event 1"), "{mismatch}");
     }

@@ -50,7 +50,6 @@ enum Pending {
     Command { address: Address, request_id: RequestId, since: usize },
     Query { address: Address, since: usize },
     Snapshot { address: Address },
-    Inspect,
 }
 
 /// The deployment of a version. Its faults depend on the version number alone.
@@ -137,7 +136,7 @@ impl Simulation {
                 self.request(pending, EntityRequest::TakeSnapshot(address));
             }
             91 => {
-                self.request(Pending::Inspect, EntityRequest::Inspect(address(&id)));
+                self.harness.status(&address(&id));
             }
             92 | 93 => self.deploy(),
             94 => self.fail_appends(),

@@ -6,12 +6,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::{
-    Description, Effect, RecordedEvent, SubscriptionId, TimestampMs,
-    subscription::{check_events, check_name},
+    Description, Effect, KeyError, Outgoing, Receiver, RecordedEvent, SendPolicy, SubscriptionId,
+    Term, TimestampMs,
+    subscription::{EventDestination, EventList, Settings, check_events},
     timestamp,
 };
 
 const ACK_TIMEOUT_MS: RangeInclusive<u64> = 100..=3_600_000;
+/// The most events that a partition offers to a group at the same time: a subscription's whole quota in the outbox.
+const OFFERS_MAX: usize = 256;
 
 /// A consumer group, as the manifest of the events' type declares it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,15 +39,28 @@ pub struct GroupEvent {
     pub cloud_event: Arc<str>,
 }
 
-impl ConsumerGroup {
-    /// Checks the name, the timeout, and that the type has the events.
-    pub(crate) fn check(&self, name: &str, description: &Description) -> Result<(), String> {
-        check_name(name)?;
+impl EventDestination for ConsumerGroup {
+    fn settings(&self) -> Settings<'_> {
+        let (receiver, events) = (Some("a consumer group"), EventList::Names(&self.events));
+        Settings { kind: "consumer group", receiver, events, since: self.since }
+    }
+
+    fn check(&self, description: &Description) -> Result<(), String> {
         if !ACK_TIMEOUT_MS.contains(&self.ack_timeout_ms) {
             let (min, max) = ACK_TIMEOUT_MS.into_inner();
             return Err(format!("ack-timeout-ms must be from {min} to {max}"));
         }
         check_events(&self.events, description)
+    }
+
+    fn effect(
+        &self,
+        id: &SubscriptionId,
+        event: &RecordedEvent,
+        _: Term,
+    ) -> Result<Option<Effect>, KeyError> {
+        let body = serde_json::to_vec(&(id, event.to_cloud_event())).expect("the keys are texts");
+        Ok(Some(Effect { kind: GroupEvent::KIND.to_owned(), body }))
     }
 }
 
@@ -55,12 +71,27 @@ impl GroupEvent {
         let (group, event): (_, &RawValue) = serde_json::from_slice(body)?;
         Ok(Self { group, cloud_event: event.get().into() })
     }
+}
 
-    /// The effect that offers an event to a group.
-    pub(crate) fn effect(group: &SubscriptionId, event: &RecordedEvent) -> Effect {
-        let body =
-            serde_json::to_vec(&(group, event.to_cloud_event())).expect("the keys are texts");
-        Effect { kind: Self::KIND.to_owned(), body }
+impl Outgoing for GroupEvent {
+    fn receiver(&self, _: bool) -> Receiver {
+        Receiver::Service { kind: Self::KIND, name: None }
+    }
+
+    fn policy(&self, is_event: bool) -> SendPolicy {
+        SendPolicy { sending_max: OFFERS_MAX, keeps_rejected: is_event, ..SendPolicy::COMMAND }
+    }
+
+    fn receiver_text(&self) -> String {
+        self.group.to_string()
+    }
+
+    fn operation(&self) -> &str {
+        "receive"
+    }
+
+    fn memory_bytes(&self) -> usize {
+        256 + self.cloud_event.len()
     }
 }
 

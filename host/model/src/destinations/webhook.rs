@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::{
-    Description, Effect, HttpRequest, RecordedEvent, Term, TimestampMs,
-    subscription::{check_events, check_name},
+    Description, Effect, HttpRequest, KeyError, RecordedEvent, SubscriptionId, Term, TimestampMs,
+    subscription::{EventDestination, EventList, Settings, check_events},
     timestamp,
 };
 
@@ -41,18 +41,29 @@ struct WebhookRequest<'a> {
     requires_success: bool,
 }
 
-impl Webhook {
-    /// Checks the URL, the secret's name, and that the type has the events.
-    ///
-    /// # Errors
-    /// What is wrong.
-    pub(crate) fn check(&self, name: &str, description: &Description) -> Result<(), String> {
-        check_name(name)?;
+impl EventDestination for Webhook {
+    fn settings(&self) -> Settings<'_> {
+        let (receiver, events) = (Some(&*self.url), EventList::Names(&self.events));
+        Settings { kind: "webhook", receiver, events, since: self.since }
+    }
+
+    fn check(&self, description: &Description) -> Result<(), String> {
         check_events(&self.events, description)?;
-        let request = HttpRequest::parse(&self.effect(None).body);
+        let request = HttpRequest::parse(&self.request(None).body);
         request.map(drop).map_err(|error| error.to_string())
     }
 
+    fn effect(
+        &self,
+        _: &SubscriptionId,
+        event: &RecordedEvent,
+        term: Term,
+    ) -> Result<Option<Effect>, KeyError> {
+        Ok(Some(self.request(Some((event, term)))))
+    }
+}
+
+impl Webhook {
     /// Sets the present URL and secret of a request that an earlier version of the webhook has created.
     pub fn update_request(&self, request: &mut HttpRequest) {
         if let Ok(url) = self.url.parse() {
@@ -67,12 +78,7 @@ impl Webhook {
         url.host().map(str::to_ascii_lowercase)
     }
 
-    /// The request that sends an event, which was recorded in `term`.
-    pub(crate) fn request(&self, event: &RecordedEvent, term: Term) -> Effect {
-        self.effect(Some((event, term)))
-    }
-
-    fn effect(&self, event: Option<(&RecordedEvent, Term)>) -> Effect {
+    fn request(&self, event: Option<(&RecordedEvent, Term)>) -> Effect {
         let mut headers = BTreeMap::from([("content-type", "application/cloudevents+json".into())]);
         headers.extend(event.map(|(event, term)| ("idempotency-key", event.id(term))));
         let request = WebhookRequest {
@@ -106,7 +112,7 @@ mod tests {
             at: TimestampMs(0),
             event: Event { name: "placed".into(), body: b"{}".to_vec() },
         };
-        let effect = webhook("https://a.example/hook", "placed").request(&event, Term(1));
+        let effect = webhook("https://a.example/hook", "placed").request(Some((&event, Term(1))));
         let request = HttpRequest::parse(&effect.body).expect("a request");
         assert_eq!((request.method.as_str(), request.host()), ("POST", "a.example"));
         assert_eq!(request.headers["idempotency-key"], "order/7/3");
@@ -124,7 +130,7 @@ mod tests {
             schema: None,
         };
         let description = Description { events: vec![kind], ..Description::default() };
-        let check = |url, event| webhook(url, event).check("shipping", &description);
+        let check = |url, event| webhook(url, event).check(&description);
         assert_eq!(check("https://a.example/hook", "placed"), Ok(()));
         assert!(check("a.example", "placed").expect_err("no scheme").contains("url"));
         assert!(check("https://a.example", "paid").expect_err("unknown").contains("\"paid\""));

@@ -7,7 +7,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::{Address, Command, Effect, EffectError, Principal, Rejection, effect};
+use crate::{
+    Address, Command, Effect, EffectError, Outgoing, Principal, Receiver, Rejection, SendPolicy,
+    effect,
+};
 
 /// A command that an entity sends to another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -160,6 +163,39 @@ impl Message {
     #[must_use]
     pub fn decode_result(reply: &[u8]) -> Option<MessageResult> {
         postcard::from_bytes(reply).ok()
+    }
+}
+
+impl Outgoing for Message {
+    fn receiver(&self, _: bool) -> Receiver {
+        Receiver::Entity(self.to.clone())
+    }
+
+    fn policy(&self, is_event: bool) -> SendPolicy {
+        match is_event {
+            true => SendPolicy { sending_max: 32, keeps_rejected: true, ..SendPolicy::COMMAND },
+            false => SendPolicy::COMMAND,
+        }
+    }
+
+    fn receiver_text(&self) -> String {
+        self.to.to_string()
+    }
+
+    fn operation(&self) -> &str {
+        &self.command
+    }
+
+    fn memory_bytes(&self) -> usize {
+        256 + self.body.len()
+    }
+
+    fn respond_with(&self) -> Option<&Arc<str>> {
+        self.respond_with.as_ref()
+    }
+
+    fn context(&self) -> Option<&str> {
+        self.context.as_deref()
     }
 }
 

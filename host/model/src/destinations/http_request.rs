@@ -8,12 +8,18 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::{Effect, EffectError, Rejection, TraceContext, effect};
+use crate::{
+    Effect, EffectError, Outgoing, Receiver, RetryPolicy, SendPolicy, TraceContext, effect,
+};
 
 /// How long a failing request is repeated by default, in milliseconds.
 const RETRY_MS: u64 = 60_000;
 /// The longest time that an entity can choose: ten minutes. Failing requests take memory of the partition.
 const RETRY_MS_MAX: u64 = 10 * 60 * 1_000;
+/// How long a webhook's request is repeated while it fails: three days. The events behind it stay in the journal.
+const WEBHOOK_RETRY_MS: u64 = 3 * 24 * 60 * 60 * 1_000;
+/// The most requests that a partition sends to one host or webhook at the same time.
+const SENDING_MAX: usize = 4;
 /// The most headers, without the idempotency key.
 const HEADERS_MAX: usize = 100;
 /// The header by which a service recognizes a repeated request.
@@ -153,14 +159,6 @@ impl HttpRequest {
         authority.unwrap_or_default().to_ascii_lowercase().into()
     }
 
-    /// The approximate memory that the request takes.
-    #[must_use]
-    pub fn memory_bytes(&self) -> usize {
-        let headers = self.headers.iter().map(|(name, value)| name.as_str().len() + value.len());
-        let path = self.url.path_and_query().map_or(0, |path| path.as_str().len());
-        1_024 + self.body.len() + headers.sum::<usize>() + path
-    }
-
     /// Adds an idempotency key to an effect, unless the entity has set one. The key is recorded with
     /// the effect, so all attempts have the same.
     pub fn add_idempotency_key(effect: &mut Effect, key: impl FnOnce() -> String) {
@@ -204,11 +202,39 @@ impl HttpRequest {
         };
         serde_json::to_vec(&reply).expect("the keys are texts")
     }
+}
 
-    /// The rejection for a request that failed until its retry time was over.
-    #[must_use]
-    pub fn failure(reason: String) -> Rejection {
-        Rejection { status: 502, code: "request-failed".into(), message: reason, details: None }
+impl Outgoing for HttpRequest {
+    fn receiver(&self, is_event: bool) -> Receiver {
+        // A webhook stays one receiver when a deployment changes its URL.
+        Receiver::Service { kind: Self::KIND, name: (!is_event).then(|| self.authority().into()) }
+    }
+
+    fn policy(&self, is_event: bool) -> SendPolicy {
+        let retry = RetryPolicy::ForMs(if is_event { WEBHOOK_RETRY_MS } else { self.retry_ms });
+        SendPolicy { sending_max: SENDING_MAX, retry, keeps_rejected: true }
+    }
+
+    fn receiver_text(&self) -> String {
+        self.url.to_string()
+    }
+
+    fn operation(&self) -> &str {
+        self.method.as_str()
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let headers = self.headers.iter().map(|(name, value)| name.as_str().len() + value.len());
+        let path = self.url.path_and_query().map_or(0, |path| path.as_str().len());
+        1_024 + self.body.len() + headers.sum::<usize>() + path
+    }
+
+    fn respond_with(&self) -> Option<&Arc<str>> {
+        self.respond_with.as_ref()
+    }
+
+    fn context(&self) -> Option<&str> {
+        self.context.as_deref()
     }
 }
 
