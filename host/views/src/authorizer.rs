@@ -7,8 +7,10 @@ use rusqlite::{
     limits::Limit,
 };
 
-use crate::{definition::SYSTEM_PREFIX, options::APPLY_BYTES_MAX};
+use crate::options::APPLY_BYTES_MAX;
 
+/// The tables in which a copy stores its own state begin with this prefix.
+pub const SYSTEM_PREFIX: &str = "stead_";
 /// The largest text, blob or row.
 const VALUE_BYTES_MAX: i32 = 1 << 20;
 /// The longest statement.

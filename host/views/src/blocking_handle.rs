@@ -36,12 +36,12 @@ impl<T: Send + 'static> BlockingHandle<T> {
         work: impl FnOnce(&mut T) -> R + Send + 'static,
     ) -> Result<R, JoinError> {
         let value = Arc::clone(self.value());
-        self.token.task_tracker().spawn_blocking(move || work(&mut lock(&value))).await
+        self.token.task_tracker().spawn_blocking(move || work(&mut value.lock())).await
     }
 
     /// Returns the value on the calling thread. The caller must not block, and must not have cancelled a [`Self::run`].
     pub fn get(&self) -> MutexGuard<'_, T> {
-        lock(self.value())
+        self.value().lock()
     }
 
     fn value(&self) -> &Arc<Mutex<T>> {
@@ -54,10 +54,6 @@ impl<T: Send + 'static> Drop for BlockingHandle<T> {
         let value = self.value.take();
         self.token.task_tracker().spawn_blocking_on(move || drop(value), &self.runtime);
     }
-}
-
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock()
 }
 
 #[cfg(test)]

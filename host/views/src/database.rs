@@ -16,11 +16,12 @@ use stead_model::{EntityType, Event, EventNames, FeedPosition, PartitionId, Type
 
 use crate::{
     PlantedBug, authorizer,
-    definition::{SCHEMA_TIMEOUT, SqlStatement, ViewDefinition, parameter_names},
+    definition::{SCHEMA_TIMEOUT, ViewDefinition},
     event_data::EventData,
     event_parameters::{AppliedEvent, EventParameter},
     number_guard::NumberGuard,
     rules::ViewRules,
+    statement::{SqlStatement, parameter_names},
     time_limit::TimeLimit,
 };
 

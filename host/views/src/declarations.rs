@@ -2,7 +2,7 @@
 
 use rusqlite::{Connection, config::DbConfig};
 
-use crate::definition::SqlStatement;
+use crate::statement::SqlStatement;
 
 /// The types with SQLite's numeric affinity whose values are numbers, or texts that never look like numbers.
 const NUMERIC_TYPES: [&str; 7] = ["num", "dec", "bool", "bit", "date", "time", "money"];

@@ -5,15 +5,16 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures::{StreamExt, stream};
-use parking_lot::{Mutex, MutexGuard};
+use futures::{StreamExt, future::BoxFuture, stream};
+use parking_lot::Mutex;
 use stead_api::{LiveQuery, LiveRows, ViewError, ViewQuery};
+use stead_model::ViewName;
 use tokio::{
     sync::{Semaphore, watch},
     time::Instant,
 };
 
-use crate::views::Views;
+use crate::read_your_writes::AppliedPositions;
 
 /// The most different queries that are followed on a node.
 const FOLLOWED_QUERIES_MAX: usize = 256;
@@ -33,6 +34,15 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The latest result: `None` until the first run has ended.
 type Latest = Option<Result<bytes::Bytes, ViewError>>;
 
+/// The views that live queries read.
+pub trait QueriedViews: Send + Sync + 'static {
+    /// Runs a query once.
+    fn rows(&self, view: ViewName, query: ViewQuery) -> BoxFuture<'_, Result<Vec<u8>, ViewError>>;
+
+    /// What the copy that answers queries has applied. The channel closes if another copy replaces it.
+    fn applied(&self, view: &ViewName) -> Option<watch::Receiver<AppliedPositions>>;
+}
+
 /// The queries that clients of a node follow.
 pub struct LiveQueries {
     latest: Mutex<BTreeMap<LiveQuery, Arc<watch::Sender<Latest>>>>,
@@ -46,31 +56,25 @@ impl Default for LiveQueries {
 }
 
 impl LiveQueries {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<LiveQuery, Arc<watch::Sender<Latest>>>> {
-        self.latest.lock()
-    }
-
     /// Ends a query that no client follows.
     fn remove_unused(&self, query: &LiveQuery) -> bool {
-        let mut queries = self.lock();
+        let mut queries = self.latest.lock();
         let is_unused = queries.get(query).is_none_or(|latest| latest.receiver_count() == 0);
         if is_unused {
             queries.remove(query);
         }
         is_unused
     }
-}
 
-impl Views {
-    /// Follows a query that its view defines. The first rows are the latest result.
-    ///
-    /// # Errors
-    /// If the query fails now. If it fails later, the error is the last item. A node that is busy for a while only
-    /// delays the rows.
-    pub async fn follow(self: &Arc<Self>, mut query: LiveQuery) -> Result<LiveRows, ViewError> {
+    /// Follows a query. The first rows are the latest result.
+    pub async fn follow(
+        self: &Arc<Self>,
+        views: Arc<dyn QueriedViews>,
+        mut query: LiveQuery,
+    ) -> Result<LiveRows, ViewError> {
         // Stable: of equal names, the first counts.
         query.arguments.sort_by(|one, other| one.0.cmp(&other.0));
-        let mut latest = self.subscribe(&query)?;
+        let mut latest = self.subscribe(views, &query)?;
         let stopped = |_| ViewError::Unavailable("the view is being stopped".into());
         let first = latest.wait_for(Option::is_some).await.map_err(stopped)?.clone();
         let first = first.transpose()?;
@@ -91,9 +95,10 @@ impl Views {
 
     fn subscribe(
         self: &Arc<Self>,
+        views: Arc<dyn QueriedViews>,
         query: &LiveQuery,
     ) -> Result<watch::Receiver<Latest>, ViewError> {
-        let mut queries = self.live_queries.lock();
+        let mut queries = self.latest.lock();
         if let Some(latest) = queries.get(query) {
             return Ok(latest.subscribe());
         }
@@ -104,33 +109,38 @@ impl Views {
         let (latest, receiver) = watch::channel(None);
         let latest = Arc::new(latest);
         queries.insert(query.clone(), Arc::clone(&latest));
-        tokio::spawn(run(Arc::clone(self), query.clone(), latest));
+        tokio::spawn(run(Arc::clone(self), views, query.clone(), latest));
         Ok(receiver)
-    }
-
-    async fn run_live(&self, query: &LiveQuery) -> Result<bytes::Bytes, ViewError> {
-        let LiveQuery { view, name, arguments } = query.clone();
-        let rows = self.query(view, ViewQuery::Named { name, arguments }, &[]).await?;
-        if rows.len() > RESULT_BYTES_MAX {
-            let reason = format!("the result of a live query has at most {RESULT_BYTES_MAX} bytes");
-            return Err(ViewError::ResultTooLarge(reason));
-        }
-        Ok(rows.into())
     }
 }
 
+async fn run_once(views: &dyn QueriedViews, query: &LiveQuery) -> Result<bytes::Bytes, ViewError> {
+    let LiveQuery { view, name, arguments } = query.clone();
+    let rows = views.rows(view, ViewQuery::Named { name, arguments }).await?;
+    if rows.len() > RESULT_BYTES_MAX {
+        let reason = format!("the result of a live query has at most {RESULT_BYTES_MAX} bytes");
+        return Err(ViewError::ResultTooLarge(reason));
+    }
+    Ok(rows.into())
+}
+
 /// Runs a query whenever its view has changed, until no client follows it or it fails.
-async fn run(views: Arc<Views>, query: LiveQuery, latest: Arc<watch::Sender<Latest>>) {
+async fn run(
+    queries: Arc<LiveQueries>,
+    views: Arc<dyn QueriedViews>,
+    query: LiveQuery,
+    latest: Arc<watch::Sender<Latest>>,
+) {
     let mut retries = 0;
     loop {
-        let slot = tokio::time::timeout(QUEUE_TIMEOUT, views.live_queries.running.acquire()).await;
-        if views.live_queries.remove_unused(&query) {
+        let slot = tokio::time::timeout(QUEUE_TIMEOUT, queries.running.acquire()).await;
+        if queries.remove_unused(&query) {
             return;
         }
         // Subscribed before the query runs, so that no change is missed.
         let (applied, started) = (views.applied(&query.view), Instant::now());
         let result = match slot {
-            Ok(Ok(_slot)) => views.run_live(&query).await,
+            Ok(Ok(_slot)) => run_once(&*views, &query).await,
             _ => Err(ViewError::Busy),
         };
         let is_temporary = matches!(result, Err(ViewError::Busy | ViewError::Unavailable(_)));
@@ -143,7 +153,7 @@ async fn run(views: Arc<Views>, query: LiveQuery, latest: Arc<watch::Sender<Late
         let is_end = result.is_err();
         if is_end {
             // A client that comes now starts the query again.
-            views.live_queries.lock().remove(&query);
+            queries.latest.lock().remove(&query);
         }
         let result = Some(result);
         latest.send_if_modified(|latest| {

@@ -9,9 +9,9 @@ use stead_api::{ViewError, ViewParameter};
 
 use crate::{
     authorizer::{self, Access},
-    definition::{NamedQuery, column_names, parameter_names},
     options::ProcessLimits,
     sql_text::{self, Part},
+    statement::{column_names, parameter_names},
 };
 
 /// The largest result.
@@ -216,39 +216,5 @@ fn query_error(error: &rusqlite::Error, limits: ProcessLimits) -> QueryError {
             ViewError::Unavailable("the disk for the query's temporary files is full".into()).into()
         }
         Some(_) => ViewError::Unavailable(format!("the view can't be read: {text}")).into(),
-    }
-}
-
-impl NamedQuery {
-    /// Converts the caller's arguments to the values of the parameters.
-    ///
-    /// # Errors
-    /// If an argument is missing, unknown or malformed.
-    pub fn parameters(
-        &self,
-        arguments: &[(String, String)],
-    ) -> Result<Vec<(String, ViewParameter)>, ViewError> {
-        let is_known = |name: &str| self.parameters.iter().any(|parameter| parameter.name == name);
-        if let Some((name, _)) = arguments.iter().find(|(name, _)| !is_known(name)) {
-            let known: Vec<&str> =
-                self.parameters.iter().map(|known| known.name.as_str()).collect();
-            let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-            let reason = format!("the query has no parameter {name:?}; it has {known}");
-            return Err(ViewError::Query(reason));
-        }
-        let values = self.parameters.iter().map(|parameter| {
-            let name = &parameter.name;
-            let given = arguments.iter().find(|(given, _)| given == name);
-            let value = match (given, &parameter.default) {
-                (Some((_, text)), _) => parameter
-                    .kind
-                    .parse(text)
-                    .map_err(|reason| ViewError::Query(format!("{name}: {reason}"))),
-                (None, Some(default)) => Ok(default.clone()),
-                (None, None) => Err(ViewError::Query(format!("the parameter {name} is missing"))),
-            };
-            Ok((name.clone(), value?))
-        });
-        values.collect()
     }
 }

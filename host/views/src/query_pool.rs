@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_api::ViewError;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, BufReader},
@@ -125,7 +125,7 @@ impl QueryPool {
 
     async fn run(&self, request: ProcessRequest) -> ProcessResponse {
         let (mut idle_process, generation) = {
-            let mut idle = self.lock();
+            let mut idle = self.idle.lock();
             (idle.processes.pop(), idle.generation)
         };
         loop {
@@ -138,7 +138,7 @@ impl QueryPool {
             };
             match process.run(&request).await {
                 Ok(response) => {
-                    let mut idle = self.lock();
+                    let mut idle = self.idle.lock();
                     if idle.generation == generation {
                         idle.processes.push(process);
                     }
@@ -153,13 +153,9 @@ impl QueryPool {
 
     /// Ends all processes, each after its present query. A deleted database takes disk space while a process has it open.
     pub fn retire_processes(&self) {
-        let mut idle = self.lock();
+        let mut idle = self.idle.lock();
         idle.processes.clear();
         idle.generation += 1;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, IdleProcesses> {
-        self.idle.lock()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Explains why the [authorizer](crate::authorizer) has refused a statement. SQLite only says "not authorized".
 
-use crate::{authorizer::Access, definition::SYSTEM_PREFIX};
+use crate::authorizer::{Access, SYSTEM_PREFIX};
 
 /// Why a statement isn't allowed, and what to do instead.
 pub fn explain(sql: &str, access: Access) -> String {

@@ -14,8 +14,9 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use stead_api::{ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus};
+use stead_api::{LiveQuery, LiveRows, ViewError, ViewParameter, ViewQuery, ViewState, ViewStatus};
 use stead_feed::{Feed, FeedSource, LargePages};
 use stead_model::{Address, Backoff, EntityType, NodeId, SequenceNumber, ViewName};
 use tokio::{
@@ -29,9 +30,10 @@ use crate::{
     PlantedBug, authorizer,
     blocking_handle::BlockingHandle,
     database::{DatabaseError, StoredView, ViewDatabase},
-    definition::{NamedQuery, ViewDefinition},
+    definition::ViewDefinition,
     feed_consumer::{FeedConsumer, Progress},
-    live_query::LiveQueries,
+    live_query::{LiveQueries, QueriedViews},
+    named_query::NamedQuery,
     options::{ViewLimits, ViewOptions},
     query::QueryError,
     query_pool::QueryPool,
@@ -78,7 +80,7 @@ pub struct Views {
     changed: Arc<Notify>,
     queries: Arc<QueryPool>,
     latest_events: LatestEvents,
-    pub(crate) live_queries: LiveQueries,
+    live_queries: Arc<LiveQueries>,
     /// All tasks that use the files of the copies.
     tasks: TaskTracker,
     planted_bug: Option<PlantedBug>,
@@ -137,7 +139,7 @@ impl Views {
             copies: Mutex::default(),
             changed: Arc::default(),
             queries: Arc::new(QueryPool::new(options.query_command, limits)),
-            live_queries: LiveQueries::default(),
+            live_queries: Arc::default(),
             tasks: TaskTracker::new(),
             planted_bug: None,
         }
@@ -422,11 +424,13 @@ impl Views {
         Ok(response?.into())
     }
 
-    /// What the copy that answers queries has applied. The channel closes if another copy replaces it.
-    pub(crate) fn applied(&self, name: &ViewName) -> Option<watch::Receiver<AppliedPositions>> {
-        let mut applied = self.serving(name).ok()?.applied.clone();
-        applied.mark_unchanged();
-        Some(applied)
+    /// Follows a query that its view defines. The first rows are the latest result.
+    ///
+    /// # Errors
+    /// If the query fails now. If it fails later, the error is the last item. A node that is busy for a while only
+    /// delays the rows.
+    pub async fn follow(self: &Arc<Self>, query: LiveQuery) -> Result<LiveRows, ViewError> {
+        self.live_queries.follow(Arc::<Self>::clone(self), query).await
     }
 
     fn serving(&self, name: &ViewName) -> Result<Arc<ViewCopy>, ViewError> {
@@ -440,6 +444,18 @@ impl Views {
             let events = next.map_or(0, |next| next.progress.borrow().events);
             ViewError::Building { events }
         })
+    }
+}
+
+impl QueriedViews for Views {
+    fn rows(&self, view: ViewName, query: ViewQuery) -> BoxFuture<'_, Result<Vec<u8>, ViewError>> {
+        Box::pin(self.query(view, query, &[]))
+    }
+
+    fn applied(&self, name: &ViewName) -> Option<watch::Receiver<AppliedPositions>> {
+        let mut applied = self.serving(name).ok()?.applied.clone();
+        applied.mark_unchanged();
+        Some(applied)
     }
 }
 

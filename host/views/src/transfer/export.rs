@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rusqlite::{Connection, OpenFlags};
 use stead_model::{NodeId, ViewName};
 use tokio::time::Instant;
@@ -64,14 +64,14 @@ impl Exports {
             CopyPart::Absent | CopyPart::Failed(_) => false,
         };
         if !has_more {
-            self.lock().remove(&key);
+            self.snapshots.lock().remove(&key);
         }
         part
     }
 
     /// The snapshot of a transfer. At the transfer's start it is created, if there is room.
     fn snapshot(self: &Arc<Self>, key: &Key, is_start: bool, database: &Path) -> Option<Snapshot> {
-        let mut snapshots = self.lock();
+        let mut snapshots = self.snapshots.lock();
         if let Some((snapshot, asked_at)) = snapshots.get_mut(key) {
             *asked_at = Instant::now();
             return Some(Arc::clone(snapshot));
@@ -99,16 +99,12 @@ impl Exports {
     async fn expire(self: Arc<Self>, key: Key) {
         loop {
             tokio::time::sleep(IDLE_TIMEOUT).await;
-            let mut snapshots = self.lock();
+            let mut snapshots = self.snapshots.lock();
             if snapshots.get(&key).is_none_or(|(_, asked_at)| asked_at.elapsed() >= IDLE_TIMEOUT) {
                 snapshots.remove(&key);
                 return;
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, (Snapshot, Instant)>> {
-        self.snapshots.lock()
     }
 }
 
