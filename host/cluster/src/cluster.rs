@@ -71,7 +71,7 @@ pub struct Cluster(pub(crate) Arc<Inner>);
 
 pub(crate) struct Inner {
     pub node: Node,
-    pub core: Core<SandboxGuests>,
+    pub core: Arc<Core<SandboxGuests>>,
     /// `None` for a node without a cluster.
     pub member: Option<Member>,
     pub views: Arc<Views>,
@@ -273,15 +273,13 @@ impl Cluster {
         views: ViewOptions,
     ) -> Self {
         let (directory, count) = (directory.join(VIEWS_DIRECTORY), node.partition_count());
-        Self(Arc::new_cyclic(|inner| {
-            let feeds = ViewFeeds { node: inner.clone(), count };
-            let copies =
-                ViewCopies { liveness: core.status.liveness.clone(), rpc: core.rpc().clone() };
-            let views = Views::new(directory, Arc::new(feeds), views);
-            let views = Arc::new(views.with_other_nodes(Arc::new(copies)));
-            core.serve_views(&views);
-            Inner { node, core, member, views, tasks: Mutex::default() }
-        }))
+        let (core, deployments) = (Arc::new(core), Arc::downgrade(node.deployments()));
+        let feeds = ViewFeeds { core: Arc::downgrade(&core), deployments, count };
+        let copies = ViewCopies { liveness: core.status.liveness.clone(), rpc: core.rpc().clone() };
+        let views = Views::new(directory, Arc::new(feeds), views);
+        let views = Arc::new(views.with_other_nodes(Arc::new(copies)));
+        core.serve_views(&views);
+        Self(Arc::new(Inner { node, core, member, views, tasks: Mutex::default() }))
     }
 
     /// The tasks that run as long as the node is open.

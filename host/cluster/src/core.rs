@@ -1,20 +1,21 @@
 //! The parts of a clustered node that need no sockets, connected to each other. The product and
 //! the simulation run the same core.
 
-use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use stead_api::{
     CallError, ClusterChangeError, CommandReply, DeployError, DrainResponse, FeedPage, FeedQuery,
-    NodeCounters, ProblemsBySubscription, TracedCommand, ViewError,
+    NodeCounters, ViewError,
 };
+use stead_backup::ReplicaReader;
 use stead_consensus::Consensus;
 use stead_delivery::{EffectDelivery, EventLeases};
 use stead_egress::{Egress, EgressOptions};
 use stead_model::{
     Address, Command, EffectId, EntityType, FormatLevel, NodeId, PartitionCount, Query,
-    SequenceNumber, TraceId,
+    SequenceNumber,
 };
 use stead_node::{ActorGuests, Clock, Partitions, ServiceChange, TypeCatalog, TypeChange};
 use stead_placement::Settings;
@@ -22,8 +23,6 @@ use stead_views::DeployedViews;
 use tokio::time::Instant;
 
 use crate::{
-    backup::replica_reader::ReplicaReader,
-    consumer_groups::client::ConsumerGroupClient,
     entity_server::EntityServer,
     membership::{liveness::LivenessTable, node_blocklist::NodeBlocklist},
     message_router::Messages,
@@ -41,18 +40,24 @@ use crate::{
         cluster_status::StatusReporter, group_reports::ReportCollector, node_details::OwnDetails,
         node_health::HealthReporter,
     },
+    own_groups::OwnGroups,
     placement::{
         controller::PlacementController, drain::Drain, executor::StepExecutor,
         step_tracker::StepTracker,
     },
     planted_bug::PlantedBug,
     recovery::{quorum_loss::QuorumLossDetector, quorum_recovery::QuorumRecovery},
+    requests::{
+        Handlers, cancel_drain::CancelDrain, change_type::ChangeType, change_view::ChangeView,
+        drain, feed::Feed, resolve_dead_letter::ResolveDeadLetter,
+    },
     router::{LeaderDirectory, Router},
     rpc::{
-        client::{RequestHandler, RpcClient, RpcTransport},
-        messages::{Request, Response, expect_response},
+        client::{RpcClient, RpcTransport},
+        request::Request,
         server::RpcServer,
     },
+    wire::Wire as _,
 };
 
 /// How long a change of the types may take.
@@ -63,8 +68,6 @@ const VIEW_CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 const NODE_CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long this node may take to apply a recorded decision.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a node may take to report the problems of subscriptions.
-const PROBLEMS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The dependencies and settings of a [`Core`].
 pub struct CoreOptions<G: ActorGuests> {
@@ -127,11 +130,11 @@ pub struct Core<G: ActorGuests> {
     /// What this node reports about its machine and its handover.
     pub details: Arc<OwnDetails>,
     pub(crate) level: Arc<ClusterLevel>,
-    pub(crate) consumer_groups: ConsumerGroupClient,
     count: PartitionCount,
     egress: Egress,
     rpc: RpcClient,
-    server: Arc<RpcServer<G>>,
+    pub(crate) handlers: Handlers<G>,
+    server: Arc<RpcServer>,
 }
 
 impl<G: ActorGuests> Core<G> {
@@ -224,7 +227,6 @@ impl<G: ActorGuests> Core<G> {
             liveness: liveness.clone(),
             removed: removed.clone(),
             reports: reports.clone(),
-            log: log.clone(),
             decisions: Arc::clone(&decisions),
             metadata: metadata.clone(),
             rpc: rpc.clone(),
@@ -242,7 +244,7 @@ impl<G: ActorGuests> Core<G> {
         let type_changes = TypeChanges {
             consensus: consensus.clone(),
             count,
-            log,
+            log: log.clone(),
             sync: Arc::clone(&type_sync),
             catalog: Arc::clone(&catalog),
             clock,
@@ -251,34 +253,38 @@ impl<G: ActorGuests> Core<G> {
         };
         let sync = Arc::clone(&type_sync);
         let problems = Arc::new(move || [problems(), Vec::from_iter(sync.problem())].concat());
-        let server = Arc::new(RpcServer {
-            consensus: consensus.clone(),
-            count,
-            removed,
-            entities: EntityServer {
-                consensus: consensus.clone(),
-                count,
-                partitions: partitions.clone(),
-            },
+        let groups = OwnGroups { consensus: consensus.clone(), count };
+        let health = Arc::new(HealthReporter::new(consensus.clone(), partitions.clone(), problems));
+        let reported = Arc::clone(&level);
+        let handlers = Handlers {
+            entities: Arc::new(EntityServer {
+                groups: groups.clone(),
+                partitions,
+                catalog: Arc::clone(&catalog),
+            }),
+            groups: Arc::new(groups),
             catalog: Arc::clone(&catalog),
             type_sync: Arc::clone(&type_sync),
-            type_changes,
-            view_changes,
-            views: Default::default(),
-            leases: Arc::new(EventLeases::new(consensus.clone(), Arc::clone(&catalog))),
-            pause: Arc::default(),
-            replicas: Arc::new(ReplicaReader::new(consensus.clone(), count)),
-            health: HealthReporter::new(consensus, partitions, problems),
-            details: Arc::clone(&details),
+            type_changes: Arc::new(type_changes),
+            view_changes: Arc::new(view_changes),
+            views: Arc::default(),
+            details: Arc::new((Arc::clone(&health), Arc::clone(&details))),
+            health,
             counters,
+            level: Arc::new(move || reported.report()),
             executor: Arc::clone(&executor),
             controller: Arc::clone(&controller),
-            drain,
-            level: Arc::clone(&level),
-            recovery: Arc::clone(&recovery),
-        });
-        let handler: Arc<dyn RequestHandler> = Arc::clone(&server) as _;
-        rpc.set_local(Arc::downgrade(&handler));
+            drain: Arc::new(drain),
+            removals: Arc::new((log, Arc::clone(&decisions))),
+            removed: Arc::new(removed.clone()),
+            replicas: Arc::new(ReplicaReader::new(consensus.journal().clone(), count)),
+            leases: Arc::new(EventLeases::new(consensus, Arc::clone(&catalog))),
+            pause: Arc::default(),
+        };
+        let mut server = RpcServer::new(own_id, removed);
+        handlers.add_to(&mut server);
+        let server = Arc::new(server);
+        rpc.set_local(Arc::downgrade(&server));
         let nodes = liveness.clone();
         let is_node = move |address| {
             nodes.known().values().any(|node| {
@@ -288,7 +294,6 @@ impl<G: ActorGuests> Core<G> {
         Self {
             details,
             level,
-            consumer_groups: ConsumerGroupClient::new(Arc::clone(&leaders), count, rpc.clone()),
             router: Router::new(leaders, count, rpc.clone(), planted_bug),
             quorum_loss: quorum_loss.clone(),
             catalog,
@@ -312,13 +317,14 @@ impl<G: ActorGuests> Core<G> {
             count,
             egress: Egress::new(egress, Arc::new(is_node)),
             rpc,
+            handlers,
             server,
         }
     }
 
     /// Lets other nodes copy these views.
     pub(crate) fn serve_views(&self, views: &Arc<stead_views::Views>) {
-        self.server.views.get_or_init(|| Arc::clone(views));
+        self.handlers.views.get_or_init(|| Arc::clone(views));
     }
 
     /// The tasks that follow the metadata and carry out effects, for as long as the node runs. Only the
@@ -333,14 +339,14 @@ impl<G: ActorGuests> Core<G> {
             Box::pin(async move { decisions.run().await }),
             Box::pin(async move { views.run().await }),
         ];
-        let partitions = &self.server.entities.partitions;
+        let partitions = &self.handlers.entities.partitions;
         tasks.extend(partitions.take_deliveries().map(|deliveries| {
             let sender = EffectDelivery::new(
                 Messages(self.router.clone(), Arc::clone(&self.type_sync)),
                 Arc::clone(&self.catalog),
                 self.egress.clone(),
-                Arc::clone(&self.server.pause),
-                Arc::clone(&self.server.leases),
+                Arc::clone(&self.handlers.pause),
+                Arc::clone(&self.handlers.leases),
             );
             sender.run(deliveries, partitions.clone()).boxed()
         }));
@@ -387,7 +393,7 @@ impl<G: ActorGuests> Core<G> {
             let reason = format!("there is no partition {}", query.partition);
             return Err(CallError::unavailable(reason));
         }
-        let consensus = &self.server.consensus;
+        let consensus = &self.handlers.groups.consensus;
         let group = consensus.group_status(query.partition).await;
         let own_id = consensus.node_id();
         let is_member = group.voters.contains(&own_id) || group.learners.contains(&own_id);
@@ -396,7 +402,9 @@ impl<G: ActorGuests> Core<G> {
             && consensus.journal().failure(query.partition).is_none()
         {
             let stored = FeedQuery { wait_ms: 0, ..query.clone() };
-            let Some(mut page) = self.server.entities.feed(stored).await? else { return Ok(None) };
+            let Some(mut page) = self.handlers.entities.partitions.feed(stored).await? else {
+                return Ok(None);
+            };
             if !page.events.is_empty() || !page.is_last {
                 // The leader may have more.
                 page.is_last &= consensus.leading_term(query.partition).borrow().is_some();
@@ -404,43 +412,7 @@ impl<G: ActorGuests> Core<G> {
             }
             query.after = page.position;
         }
-        self.router.feed(&query).await
-    }
-
-    /// Adds up the problems of subscriptions that the live nodes have counted. Below [`FormatLevel::READERS`], other
-    /// nodes don't report them.
-    pub async fn subscription_problems(&self) -> ProblemsBySubscription {
-        let mut sums = self.server.entities.partitions.subscription_problems();
-        if self.level.report().cluster < FormatLevel::READERS {
-            return sums;
-        }
-        let (peers, request) = (self.level.liveness.alive_peers(), Request::SubscriptionProblems);
-        let extract = expect_response!(SubscriptionProblems);
-        let reports = self.rpc.call_all(peers, &request, PROBLEMS_TIMEOUT, extract).await;
-        for (key, problems) in reports.into_values().flatten() {
-            sums.entry(key).or_default().add(&problems);
-        }
-        sums
-    }
-
-    /// Returns the commands that belong to one of the traces, ordered by time. If an id is that of a request, the
-    /// request's trace is returned.
-    ///
-    /// # Errors
-    /// If a partition has no leader, or a leader doesn't respond.
-    pub async fn trace(
-        &self,
-        mut ids: Vec<TraceId>,
-        count_max: usize,
-    ) -> Result<Vec<TracedCommand>, CallError> {
-        let commands = self.router.trace(&ids, count_max).await?;
-        let mentioned = commands.iter().filter_map(|command| command.cause.trace_id.parse().ok());
-        let others: BTreeSet<TraceId> = mentioned.filter(|id| !ids.contains(id)).collect();
-        if others.is_empty() {
-            return Ok(commands);
-        }
-        ids.extend(others);
-        self.router.trace(&ids, count_max).await
+        self.router.on_leader(query.partition, Feed(query.into_wire())).await
     }
 
     /// Drops a dead letter that an entity sent, or sends it again. Returns whether it exists.
@@ -453,8 +425,7 @@ impl<G: ActorGuests> Core<G> {
         id: EffectId,
         is_retried: bool,
     ) -> Result<bool, CallError> {
-        let request = Request::ResolveDeadLetter { from: from.clone(), id, is_retried };
-        self.read(&from, request, expect_response!(DeadLetterResolved)).await
+        self.on_leader(from, |from| ResolveDeadLetter { from, id, is_retried }).await
     }
 
     /// The ingress address of the node that leads an entity, if that is another node. `None` if
@@ -464,15 +435,15 @@ impl<G: ActorGuests> Core<G> {
         self.status.liveness.client_address(self.router.other_leader(address)?)
     }
 
-    /// Sends a request that reads something of an entity, or can be repeated.
-    pub(crate) async fn read<T>(
+    /// Sends a request to an entity's leader. The request only reads, or can be repeated.
+    pub(crate) async fn on_leader<T, R: Request<Reply = Result<T, CallError>>>(
         &self,
-        address: &Address,
-        request: Request,
-        extract: impl Fn(Response) -> Option<Result<T, CallError>>,
+        address: Address,
+        request: impl FnOnce(Address) -> R,
     ) -> Result<T, CallError> {
-        let result = self.router.read(address, request, extract).await;
-        self.explain(address, result).await
+        let partition = self.count.partition_of(&address);
+        let result = self.router.on_leader(partition, request(address.clone())).await;
+        self.explain(&address, result).await
     }
 
     /// Adds the reason to an error if the entity's partition has lost its quorum.
@@ -497,8 +468,8 @@ impl<G: ActorGuests> Core<G> {
     /// # Errors
     /// If the change is refused, or its outcome is unknown.
     pub async fn change_type(&self, change: TypeChange) -> Result<SequenceNumber, DeployError> {
-        let (request, extract) = (Request::ChangeType(change), expect_response!(TypeChanged));
-        let through = self.metadata.change(&request, TYPE_CHANGE_TIMEOUT, extract).await?;
+        let request = ChangeType(change);
+        let through = self.metadata.change(&request, TYPE_CHANGE_TIMEOUT).await?;
         self.type_sync.wait_for(through).await?;
         Ok(through)
     }
@@ -515,8 +486,8 @@ impl<G: ActorGuests> Core<G> {
         let name = match &change {
             ViewChange::Deploy { name, .. } | ViewChange::Delete { name } => name.clone(),
         };
-        let (request, extract) = (Request::ChangeView(change), expect_response!(ViewChanged));
-        let version = self.metadata.change(&request, VIEW_CHANGE_TIMEOUT, extract).await?;
+        let request = ChangeView(change);
+        let version = self.metadata.change(&request, VIEW_CHANGE_TIMEOUT).await?;
         let is_known = self.deployed_views.wait_for(|deployed| match version {
             Some(version) => deployed.views.get(&name).is_some_and(|view| view.version >= version),
             None => !deployed.views.contains_key(&name),
@@ -535,7 +506,7 @@ impl<G: ActorGuests> Core<G> {
         node: NodeId,
         force: bool,
     ) -> Result<DrainResponse, ClusterChangeError> {
-        self.decide(Request::Drain { node, force }).await
+        self.decide(drain::Drain { node, force }).await
     }
 
     /// Cancels the drain of a node.
@@ -543,13 +514,15 @@ impl<G: ActorGuests> Core<G> {
     /// # Errors
     /// If the node is unknown, or there is no metadata leader.
     pub async fn cancel_drain(&self, node: NodeId) -> Result<DrainResponse, ClusterChangeError> {
-        self.decide(Request::CancelDrain { node }).await
+        self.decide(CancelDrain { node }).await
     }
 
     /// Makes a decision about a node on the metadata leader, and waits until this node knows it.
-    async fn decide(&self, request: Request) -> Result<DrainResponse, ClusterChangeError> {
-        let extract = expect_response!(Drain);
-        let response = self.metadata.change(&request, NODE_CHANGE_TIMEOUT, extract).await?;
+    async fn decide(
+        &self,
+        request: impl Request<Reply = Result<DrainResponse, ClusterChangeError>>,
+    ) -> Result<DrainResponse, ClusterChangeError> {
+        let response = self.metadata.change(&request, NODE_CHANGE_TIMEOUT).await?;
         if let Some(node) = NodeId::parse(&response.node) {
             let is_known = self
                 .decisions
@@ -579,14 +552,14 @@ impl<G: ActorGuests> Core<G> {
 
     /// Handles an encoded request of another node, and returns the encoded response.
     pub async fn handle_message(&self, from: NodeId, message: Bytes) -> Bytes {
-        Arc::clone(&self.server).handle_message(from, message).await
+        self.server.handle_message(from, message).await
     }
 
     pub(crate) fn rpc(&self) -> &RpcClient {
         &self.rpc
     }
 
-    pub(crate) fn server(&self) -> &Arc<RpcServer<G>> {
+    pub(crate) fn server(&self) -> &Arc<RpcServer> {
         &self.server
     }
 }

@@ -5,20 +5,16 @@
 //! parts that need no sockets; the simulation runs it, too. Each part is a module:
 //!
 //! - `router`: finds the leader of an entity's partition, and retries through failovers.
-//! - `rpc`: requests between nodes.
+//! - `requests`: what nodes ask of each other, one file for each request. `rpc` carries them, in the forms of `wire`.
 //! - `metadata`: the replicated log of deployed types, views, and decisions about nodes.
 //! - `membership`: bootstrap, admission, liveness.
 //! - `placement`: the placement controller, its steps, draining nodes.
 //! - `handover`: a stopping node stays until its groups are safe without it.
 //! - `recovery`: partitions without a quorum.
-//! - `backup`: consistent cuts, reads for backups, and restores.
-//! - `consumer_groups`: events that programs outside the cluster receive and acknowledge.
 //! - `operations`: status, health, fault injection.
 #![forbid(unsafe_code)]
 
-mod backup;
 mod cluster;
-mod consumer_groups;
 mod core;
 mod entity_server;
 mod handover;
@@ -27,9 +23,12 @@ mod message_router;
 mod metadata;
 mod operations;
 mod options;
+mod own_groups;
 mod placement;
 mod planted_bug;
 mod recovery;
+mod requests;
+mod restore;
 mod router;
 mod rpc;
 mod service;
@@ -37,8 +36,8 @@ mod service;
 mod test_consensus;
 mod view_copies;
 mod view_feeds;
+mod wire;
 
-pub use backup::restore::{Restore, RestoreError, data_directory};
 pub use cluster::{Cluster, ClusterThreads};
 pub use core::{Core, CoreOptions};
 pub use handover::{
@@ -53,6 +52,7 @@ pub use metadata::format_level::UnsupportedLevel;
 pub use operations::node_details::OwnDetails;
 pub use options::{AdvertisedAddresses, ClusterOptions};
 pub use planted_bug::PlantedBug;
+pub use restore::{Restore, RestoreError, data_directory};
 pub use rpc::client::{RpcError, RpcTransport};
 pub use stead_bootstrap::Seed;
 pub use stead_consensus::SnapshotTransferLimits;

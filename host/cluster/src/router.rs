@@ -4,40 +4,35 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
-use stead_api::{
-    CallError, CommandReply, DeadLetter, FeedPage, FeedQuery, PossibleRecord, SubscriptionStatus,
-    TracedCommand,
-};
+use stead_api::{CallError, CommandReply, PossibleRecord};
 use stead_consensus::Consensus;
-use stead_model::{
-    Address, Command, EntityId, EntityType, NodeId, PartitionCount, PartitionId, Query,
-    SubscriptionId, TraceId,
-};
+use stead_model::{Address, Backoff, Command, NodeId, PartitionCount, PartitionId, Query};
 use tokio::{sync::watch, time::Instant};
 
 use self::crashes::{Crash, Crashes, last_attempt_delay};
 use crate::{
     planted_bug::PlantedBug,
+    requests::{command, query},
     rpc::{
         client::{RpcClient, RpcError},
-        messages::{Request, Response, expect_response},
+        request::Request,
     },
 };
 
+mod consumer_groups;
 mod crashes;
 mod pipelining;
 
 /// How long a request waits for a leader. A failover takes about a second, so after this time
 /// the partition has probably lost its quorum.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The delay between attempts doubles from the first to the second value.
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(4);
-const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
+/// The delays between attempts.
+const RETRY_DELAYS: Backoff = Backoff::from_millis(4, 50);
 /// For requests without a deadline of their own.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -77,6 +72,8 @@ pub struct Router {
     rpc: RpcClient,
     /// Seeds the random delay before a request's last attempt. Nodes start with different values.
     last_attempt_seed: Arc<AtomicU64>,
+    /// Counts the requests for leases, to vary the node that is asked first.
+    lease_requests: Arc<AtomicUsize>,
     planted_bug: Option<PlantedBug>,
 }
 
@@ -108,7 +105,7 @@ impl Router {
         planted_bug: Option<PlantedBug>,
     ) -> Self {
         let last_attempt_seed = Arc::new(AtomicU64::new(rpc.own_id().0 as u64));
-        Self { leaders, count, rpc, last_attempt_seed, planted_bug }
+        Self { leaders, count, rpc, last_attempt_seed, lease_requests: Arc::default(), planted_bug }
     }
 
     /// The node that leads an entity's partition, if that is another node than this one.
@@ -145,12 +142,11 @@ impl Router {
             if may_have_executed {
                 command.origin.mark_repeated();
             }
-            Request::Command(command.into())
+            command::Command(command.into())
         };
         let outcome_unknown =
             |reason| CallError::OutcomeUnknown { request: command.request_id.clone(), reason };
-        let extract = expect_response!(Command);
-        self.route(partition, deadline, earlier, request, extract, outcome_unknown).await
+        self.route(partition, deadline, earlier, request, outcome_unknown).await
     }
 
     /// Sends a query.
@@ -159,126 +155,25 @@ impl Router {
     /// See [`CallError`].
     pub async fn query(&self, query: &Query, deadline: Instant) -> Result<Vec<u8>, CallError> {
         let partition = self.count.partition_of(&query.address);
-        let request = |_| Request::Query(query.clone());
-        let extract = expect_response!(Query);
-        self.route(partition, deadline, EarlierAttempts::default(), request, extract, unavailable)
-            .await
+        let request = |_| query::Query(query.clone());
+        self.route(partition, deadline, EarlierAttempts::default(), request, unavailable).await
     }
 
-    /// Sends a request that reads something of an entity, or can be repeated.
-    ///
-    /// # Errors
-    /// See [`CallError`].
-    pub(crate) async fn read<T>(
+    /// Sends a request to a partition's leader. The request only reads, or can be repeated.
+    pub(crate) async fn on_leader<T>(
         &self,
-        address: &Address,
-        request: Request,
-        extract: impl Fn(Response) -> Option<Result<T, CallError>>,
+        partition: PartitionId,
+        request: impl Request<Reply = Result<T, CallError>>,
     ) -> Result<T, CallError> {
-        let (partition, deadline) =
-            (self.count.partition_of(address), Instant::now() + READ_TIMEOUT);
-        let request = |_| request.clone();
-        self.route(partition, deadline, EarlierAttempts::default(), request, extract, unavailable)
-            .await
+        let (deadline, request) = (Instant::now() + READ_TIMEOUT, |_| request.clone());
+        self.route(partition, deadline, EarlierAttempts::default(), request, unavailable).await
     }
 
-    /// Reads events of a partition from its leader.
-    ///
-    /// # Errors
-    /// See [`CallError`].
-    pub async fn feed(&self, query: &FeedQuery) -> Result<Option<FeedPage>, CallError> {
-        let deadline = Instant::now() + READ_TIMEOUT;
-        let request = |_| Request::Feed(query.clone());
-        self.route(
-            query.partition,
-            deadline,
-            EarlierAttempts::default(),
-            request,
-            expect_response!(Feed),
-            unavailable,
-        )
-        .await
-    }
-
-    /// Lists the commands that belong to one of the traces, ordered by time.
-    ///
-    /// # Errors
-    /// If a partition has no leader, or a leader doesn't respond.
-    pub async fn trace(
+    /// Sends one request to each node that leads partitions, and joins the replies. Fails if a partition has no leader,
+    /// or a leader doesn't respond.
+    pub(crate) async fn on_all_leaders<T, R: Request<Reply = Result<Vec<T>, CallError>>>(
         &self,
-        ids: &[TraceId],
-        count_max: usize,
-    ) -> Result<Vec<TracedCommand>, CallError> {
-        let request = |partitions| {
-            let (ids, count_max) = (ids.to_vec(), count_max as u64);
-            Request::Trace { partitions, ids, count_max }
-        };
-        let mut commands = self.list(request, expect_response!(Trace)).await?;
-        commands.sort_by_key(|command| command.recorded_at);
-        commands.truncate(count_max);
-        Ok(commands)
-    }
-
-    /// Lists entities of a type from the leaders of all partitions, ordered by id.
-    ///
-    /// # Errors
-    /// If a partition has no leader, or a leader doesn't respond.
-    pub async fn entities(
-        &self,
-        entity_type: EntityType,
-        after: Option<EntityId>,
-        count_max: usize,
-    ) -> Result<Vec<EntityId>, CallError> {
-        let request = |partitions| Request::Entities {
-            partitions,
-            entity_type: entity_type.clone(),
-            after: after.clone(),
-            count_max: count_max as u64,
-        };
-        let mut entities = self.list(request, expect_response!(Entities)).await?;
-        entities.sort_unstable();
-        entities.truncate(count_max);
-        Ok(entities)
-    }
-
-    /// Lists the oldest dead letters of all partitions. `of` selects those of one subscription.
-    ///
-    /// # Errors
-    /// If a partition has no leader, or a leader doesn't respond.
-    pub async fn dead_letters(
-        &self,
-        of: Option<SubscriptionId>,
-        count_max: usize,
-    ) -> Result<Vec<DeadLetter>, CallError> {
-        let request = |partitions| Request::DeadLetters {
-            partitions,
-            of: of.clone(),
-            count_max: count_max as u64,
-        };
-        let mut letters = self.list(request, expect_response!(DeadLetters)).await?;
-        letters.sort_unstable_by_key(|letter| letter.since);
-        letters.truncate(count_max);
-        Ok(letters)
-    }
-
-    /// Returns how far subscriptions have read the events of each partition.
-    ///
-    /// # Errors
-    /// If a partition has no leader, or a leader doesn't respond.
-    pub async fn subscriptions(&self) -> Result<Vec<SubscriptionStatus>, CallError> {
-        let request = |partitions| Request::Subscriptions { partitions };
-        let mut subscriptions = self.list(request, expect_response!(Subscriptions)).await?;
-        subscriptions.sort_unstable_by(|a, b| {
-            (&a.subscription, a.partition).cmp(&(&b.subscription, b.partition))
-        });
-        Ok(subscriptions)
-    }
-
-    /// Sends one request to each node that leads partitions, and joins the responses.
-    async fn list<T>(
-        &self,
-        request: impl Fn(Vec<PartitionId>) -> Request,
-        extract: impl Fn(Response) -> Option<Result<Vec<T>, CallError>>,
+        request: impl Fn(Vec<PartitionId>) -> R,
     ) -> Result<Vec<T>, CallError> {
         let mut partitions_of = std::collections::BTreeMap::<NodeId, Vec<PartitionId>>::new();
         for partition in self.count.all() {
@@ -286,9 +181,9 @@ impl Router {
             partitions_of.entry(leader).or_default().push(partition);
         }
         let deadline = Instant::now() + READ_TIMEOUT;
-        let calls = partitions_of.into_iter().map(|(leader, partitions)| {
-            self.rpc.call(leader, request(partitions), deadline, &extract)
-        });
+        let calls = partitions_of
+            .into_iter()
+            .map(|(leader, partitions)| self.rpc.call(leader, request(partitions), deadline));
         let mut found = Vec::new();
         for result in futures::future::join_all(calls).await {
             found.extend(result.map_err(|error| CallError::unavailable(error.to_string()))??);
@@ -303,17 +198,16 @@ impl Router {
     /// Once the outcome of an attempt is unknown, it stays unknown until a leader has looked the
     /// request id up. A request that may have crashed leaders is given up before it can stop the
     /// partition on every node.
-    async fn route<T>(
+    async fn route<T, R: Request<Reply = Result<T, CallError>>>(
         &self,
         partition: PartitionId,
         deadline: Instant,
         earlier: EarlierAttempts,
-        request: impl Fn(bool) -> Request,
-        extract: impl Fn(Response) -> Option<Result<T, CallError>>,
+        request: impl Fn(bool) -> R,
         outcome_unknown: impl Fn(String) -> CallError,
     ) -> Result<T, CallError> {
         let EarlierAttempts { mut unknown, mut crashes } = earlier;
-        let mut delay = RETRY_DELAY_MIN;
+        let mut delays = RETRY_DELAYS;
         let leader_timeout =
             if self.leaders.has_other_candidates() { LEADER_TIMEOUT } else { Duration::ZERO };
         let mut leader_deadline = Instant::now() + leader_timeout;
@@ -331,7 +225,7 @@ impl Router {
                 }
                 Some(leader) => {
                     let request = request(unknown.is_some());
-                    let result = self.rpc.call(leader, request, deadline, &extract).await;
+                    let result = self.rpc.call(leader, request, deadline).await;
                     if let Some(crash) = Crash::of_attempt(&result) {
                         crashes.add(leader, crash)?;
                     }
@@ -355,6 +249,7 @@ impl Router {
                 }
                 None => no_leader(partition),
             };
+            let delay = delays.next_delay();
             if Instant::now() + delay >= deadline.min(leader_deadline) {
                 return Err(unknown.unwrap_or(error));
             }
@@ -363,9 +258,9 @@ impl Router {
                 biased;
                 () = self.wait_for_other_leader(partition, leader, changes) => {
                     // The new leader may refuse the first attempts, but serves within milliseconds.
-                    delay = RETRY_DELAY_MIN;
+                    delays.reset();
                 }
-                () = tokio::time::sleep(delay) => delay = (delay * 2).min(RETRY_DELAY_MAX),
+                () = tokio::time::sleep(delay) => {}
             }
         }
     }

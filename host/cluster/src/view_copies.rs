@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use stead_model::{FormatLevel, NodeId};
+use stead_model::NodeId;
 use stead_views::{CopyPart, CopyRequest, CopySource};
 use tokio::time::Instant;
 
 use crate::{
     membership::liveness::LivenessTable,
+    requests::{format_level::FormatLevel, view_copy::ViewCopy},
     rpc::{
         client::{RpcClient, RpcError},
-        messages::{Request, expect_response},
+        request::Request as _,
     },
 };
 
@@ -28,14 +29,12 @@ impl ViewCopies {
     async fn call(&self, node: NodeId, request: CopyRequest) -> Result<CopyPart, RpcError> {
         let deadline = Instant::now() + PART_TIMEOUT;
         // A new node may know the views before it knows the cluster's level, so it asks for that.
-        if request.offset == 0 {
-            let level =
-                self.rpc.call(node, Request::FormatLevel, deadline, expect_response!(FormatLevel));
-            if level.await?.cluster < FormatLevel::HANDOVER {
-                return Ok(CopyPart::Absent);
-            }
+        if request.offset == 0
+            && self.rpc.call(node, FormatLevel, deadline).await?.cluster < ViewCopy::LEVEL
+        {
+            return Ok(CopyPart::Absent);
         }
-        self.rpc.call(node, Request::ViewCopy(request), deadline, expect_response!(ViewCopy)).await
+        self.rpc.call_if(true, node, ViewCopy(request), deadline).await
     }
 }
 

@@ -5,13 +5,15 @@ use std::sync::{Arc, Weak};
 use futures::future::BoxFuture;
 use stead_api::{CallError, FeedPage, FeedQuery};
 use stead_model::{Address, EntityType, EventNames, PartitionCount, PartitionId};
+use stead_node::{Deployments, SandboxGuests};
 use stead_views::FeedSource;
 
-use crate::cluster::Inner;
+use crate::core::Core;
 
 /// The feeds, as this node reads them. The node owns its views, so they must not own the node.
 pub(crate) struct ViewFeeds {
-    pub node: Weak<Inner>,
+    pub core: Weak<Core<SandboxGuests>>,
+    pub deployments: Weak<Deployments>,
     pub count: PartitionCount,
 }
 
@@ -25,16 +27,17 @@ impl FeedSource for ViewFeeds {
     }
 
     fn event_names(&self, entity_type: &EntityType) -> Arc<EventNames> {
-        let names =
-            self.node.upgrade().map(|node| node.node.deployments().event_names(entity_type));
+        let names = self.deployments.upgrade().map(|types| types.event_names(entity_type));
         names.unwrap_or_default()
     }
 
     fn feed(&self, query: FeedQuery) -> BoxFuture<'_, Result<Option<FeedPage>, CallError>> {
         Box::pin(async move {
-            let node = self.node.upgrade();
-            let node = node.ok_or_else(|| CallError::unavailable("the node is stopping"))?;
-            node.core.feed(query).await
+            let core = self
+                .core
+                .upgrade()
+                .ok_or_else(|| CallError::unavailable("the node is stopping"))?;
+            core.feed(query).await
         })
     }
 }

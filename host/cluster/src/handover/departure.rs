@@ -11,9 +11,7 @@ use super::{
     options::{HandoverMode, HandoverOptions},
 };
 use crate::{
-    core::Core,
-    operations::node_details::Phase,
-    rpc::messages::{Request, expect_response},
+    core::Core, operations::node_details::Phase, requests::store_component::StoreComponent,
 };
 
 /// The shortest time between two observations. Each node adds up to as much, so that two nodes that claim
@@ -179,10 +177,9 @@ impl<G: ActorGuests> Departure<'_, G> {
     }
 
     async fn copy(&self, to: NodeId, component: ComponentHash) -> bool {
-        let (request, extract) =
-            (Request::StoreComponent(component), expect_response!(ComponentStored));
+        let request = StoreComponent(component);
         let deadline = Instant::now() + COMPONENT_TIMEOUT;
-        if matches!(self.core.rpc().call(to, request, deadline, extract).await, Ok(Ok(()))) {
+        if matches!(self.core.rpc().call(to, request, deadline).await, Ok(Ok(()))) {
             return true;
         }
         let catalog = Arc::clone(&self.core.catalog);

@@ -14,9 +14,9 @@ use stead_transport::Transport;
 
 use super::{error::JoinError, liveness::LivenessTable};
 use crate::metadata::format_level::ClusterLevel;
-use crate::rpc::{
-    client::RpcClient,
-    messages::{Request, expect_response},
+use crate::{
+    requests::{check_admission::CheckAdmission, format_level::FormatLevel},
+    rpc::client::RpcClient,
 };
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -69,20 +69,12 @@ impl Admission {
 
     /// Returns the nodes that responded.
     async fn ask(&self, nodes: BTreeSet<NodeId>) -> Result<BTreeSet<NodeId>, JoinError> {
-        let (request, extract) = (Request::CheckAdmission, expect_response!(Admission));
-        let responses = self.rpc.call_all(nodes, &request, RESPONSE_TIMEOUT, extract).await;
+        let responses = self.rpc.call_all(nodes, &CheckAdmission, RESPONSE_TIMEOUT).await;
         if responses.values().any(|is_admitted| !is_admitted) {
             return Err(JoinError::Removed);
         }
-        let reports = self
-            .rpc
-            .call_all(
-                responses.into_keys(),
-                &Request::FormatLevel,
-                RESPONSE_TIMEOUT,
-                expect_response!(FormatLevel),
-            )
-            .await;
+        let reports =
+            self.rpc.call_all(responses.into_keys(), &FormatLevel, RESPONSE_TIMEOUT).await;
         reports.values().try_for_each(|report| self.level.check(report.cluster))?;
         Ok(reports.into_keys().collect())
     }

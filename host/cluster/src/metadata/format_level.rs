@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use serde::{Deserialize, Serialize};
 use stead_consensus::Consensus;
 use stead_journal::StoredEvent;
 use stead_model::{Event, FormatLevel, PartitionCount};
@@ -14,24 +13,14 @@ use super::{
 use crate::{
     membership::liveness::LivenessTable,
     operations::group_reports::ReportCollector,
-    rpc::{
-        client::RpcClient,
-        messages::{Request, expect_response},
-    },
+    requests::format_level::{self, LevelReport},
+    rpc::client::RpcClient,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a new cluster may take to reach the level of its nodes.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// What a node knows about levels.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub struct LevelReport {
-    pub cluster: FormatLevel,
-    /// The highest level that the node's program and settings allow.
-    pub supported: FormatLevel,
-}
 
 /// The node's program is too old for its cluster.
 #[derive(Debug, thiserror::Error)]
@@ -62,9 +51,8 @@ impl ClusterLevel {
         if self.report().cluster >= level {
             return true;
         }
-        let (nodes, extract) = (self.liveness.alive(), expect_response!(FormatLevel));
-        let reports =
-            self.rpc.call_all(nodes, &Request::FormatLevel, RESPONSE_TIMEOUT, extract).await;
+        let nodes = self.liveness.alive();
+        let reports = self.rpc.call_all(nodes, &format_level::FormatLevel, RESPONSE_TIMEOUT).await;
         let raised = self.current.wait_for(|current| *current >= level);
         reports.values().all(|report| report.supported >= level)
             && tokio::time::timeout(RAISE_TIMEOUT, raised).await.is_ok()
@@ -123,15 +111,8 @@ impl ClusterLevel {
     async fn common_level(&self) -> Option<FormatLevel> {
         let members = self.reports.groups().await.settled_members(self.count)?.into_iter();
         let nodes: BTreeSet<_> = members.chain(self.liveness.alive()).collect();
-        let reports = self
-            .rpc
-            .call_all(
-                nodes.clone(),
-                &Request::FormatLevel,
-                RESPONSE_TIMEOUT,
-                expect_response!(FormatLevel),
-            )
-            .await;
+        let reports =
+            self.rpc.call_all(nodes.clone(), &format_level::FormatLevel, RESPONSE_TIMEOUT).await;
         reports
             .values()
             .map(|report| report.supported)

@@ -10,7 +10,7 @@ use crate::{
     router::LeaderDirectory,
     rpc::{
         client::{RpcClient, RpcError},
-        messages::{Request, Response},
+        request::Request,
     },
 };
 
@@ -93,17 +93,16 @@ impl MetadataLeader {
     ///
     /// # Errors
     /// The leader's refusal, or that the time is up.
-    pub async fn change<T, E: ChangeError>(
+    pub(crate) async fn change<T, E: ChangeError>(
         &self,
-        request: &Request,
+        request: &impl Request<Reply = Result<T, E>>,
         timeout: Duration,
-        extract: impl Fn(Response) -> Option<Result<T, E>>,
     ) -> Result<T, E> {
         let deadline = Instant::now() + timeout;
         loop {
             let error = match self.leaders.leader(self.partition) {
                 Some(leader) => {
-                    let call = self.rpc.call(leader, request.clone(), deadline, &extract);
+                    let call = self.rpc.call(leader, request.clone(), deadline);
                     // A call to this node has no time limit of its own.
                     let result = tokio::time::timeout_at(deadline, call).await;
                     match result.unwrap_or_else(|_| Err(no_response())) {
@@ -133,14 +132,13 @@ impl MetadataLeader {
     }
 
     /// Calls the leader once. `None` if there is no leader or no response.
-    pub async fn query<T>(
+    pub(crate) async fn query<R: Request>(
         &self,
-        request: Request,
+        request: R,
         timeout: Duration,
-        extract: impl Fn(Response) -> Option<T>,
-    ) -> Option<T> {
+    ) -> Option<R::Reply> {
         let leader = self.leaders.leader(self.partition)?;
-        self.rpc.call(leader, request, Instant::now() + timeout, extract).await.ok()
+        self.rpc.call(leader, request, Instant::now() + timeout).await.ok()
     }
 }
 

@@ -15,10 +15,8 @@ use super::{
 };
 use crate::{
     membership::liveness::LivenessTable,
-    rpc::{
-        client::RpcClient,
-        messages::{Request, expect_response},
-    },
+    requests::{store_component::StoreComponent, sync_types::SyncTypes},
+    rpc::client::RpcClient,
 };
 
 /// How long a majority may take to store a component.
@@ -109,14 +107,12 @@ impl TypeChanges {
     ) -> Result<(), String> {
         let mut attempts = 1;
         loop {
-            let request = Request::StoreComponent(component);
-            let error =
-                match self.rpc.call(to, request, deadline, expect_response!(ComponentStored)).await
-                {
-                    Ok(Ok(())) => return Ok(()),
-                    Ok(Err(error)) => error.to_string(),
-                    Err(error) => error.to_string(),
-                };
+            let request = StoreComponent(component);
+            let error = match self.rpc.call(to, request, deadline).await {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(error)) => error.to_string(),
+                Err(error) => error.to_string(),
+            };
             if attempts == COPY_ATTEMPTS_MAX || Instant::now() + COPY_RETRY_DELAY >= deadline {
                 return Err(format!("Node {}: {error}", to.short()));
             }
@@ -144,9 +140,8 @@ impl TypeChanges {
 
     /// Callers may send the next request to any node, so all nodes should know the type.
     async fn wait_for_peers(&self, through: SequenceNumber) {
-        let (peers, request) = (self.liveness.alive_peers(), Request::SyncTypes { through });
-        let extract = expect_response!(TypesSynced);
-        let synced = self.rpc.call_all(peers.clone(), &request, PEERS_TIMEOUT, extract).await;
+        let (peers, request) = (self.liveness.alive_peers(), SyncTypes { through });
+        let synced = self.rpc.call_all(peers.clone(), &request, PEERS_TIMEOUT).await;
         for node in peers.iter().filter(|node| synced.get(node) != Some(&true)) {
             tracing::warn!(node = %node.short(), "a node has not loaded a deployed type in time");
         }

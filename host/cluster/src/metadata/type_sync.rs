@@ -5,22 +5,19 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use stead_api::{CallError, DeployError};
 use stead_consensus::Consensus;
-use stead_model::{ComponentHash, EntityType, LogIndex, NodeId, PartitionCount, SequenceNumber};
+use stead_model::{
+    Backoff, ComponentHash, EntityType, LogIndex, NodeId, PartitionCount, SequenceNumber,
+};
 use stead_node::{TypeCatalog, TypeMetadata, run_blocking};
 use tokio::{sync::watch, time::Instant};
 
 use super::log::{MetadataError, MetadataLog, Stream, unreadable};
 use crate::{
-    membership::liveness::LivenessTable,
-    rpc::{
-        client::RpcClient,
-        messages::{Request, expect_response},
-    },
+    membership::liveness::LivenessTable, requests::component::Component, rpc::client::RpcClient,
 };
 
-/// The delay until a type that could not be applied is tried again. It doubles each time.
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The delay until a type that could not be applied is tried again.
+const RETRY_DELAYS: Backoff = Backoff::from_millis(500, 5_000);
 /// How long another node may take to send a part of a component.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long this node may take to apply a change.
@@ -163,14 +160,14 @@ impl TypeSync {
         let mut through = SequenceNumber(0);
         let mut pending: BTreeMap<EntityType, TypeMetadata> = BTreeMap::new();
         let mut has_caught_up = false;
-        let mut retry_delay = RETRY_DELAY_MIN;
+        let mut retries = 0;
         loop {
             applied.borrow_and_update();
             let mut is_readable = true;
             match self.read(through).await {
                 Ok((changes, last)) => {
                     if !changes.is_empty() {
-                        retry_delay = RETRY_DELAY_MIN;
+                        retries = 0;
                     }
                     through = last;
                     pending.extend(changes);
@@ -198,9 +195,9 @@ impl TypeSync {
                     return;
                 }
             } else {
-                let _ = tokio::time::timeout(retry_delay, changed).await;
+                let _ = tokio::time::timeout(RETRY_DELAYS.delay(retries), changed).await;
                 if has_caught_up {
-                    retry_delay = (retry_delay * 2).min(RETRY_DELAY_MAX);
+                    retries = retries.saturating_add(1);
                 }
             }
         }
@@ -338,9 +335,9 @@ impl TypeSync {
         let bytes_max = self.catalog.component_bytes_max();
         let mut bytes: Vec<u8> = Vec::new();
         loop {
-            let request = Request::Component { component, offset: bytes.len() as u64 };
+            let request = Component { component, offset: bytes.len() as u64 };
             let deadline = Instant::now() + FETCH_TIMEOUT;
-            let part = self.rpc.call(node, request, deadline, expect_response!(Component)).await;
+            let part = self.rpc.call(node, request, deadline).await;
             let Some(part) = part.map_err(|error| error.to_string())? else { return Ok(None) };
             if part.total_bytes > bytes_max {
                 return Err(format!(
@@ -364,56 +361,16 @@ mod tests {
     use std::sync::mpsc;
 
     use parking_lot::Mutex;
-    use stead_api::DeployedType;
     use stead_consensus::ClusterMode;
-    use stead_model::{Event, TimestampMs};
-    use stead_node::{Clock, TypeChange};
+    use stead_model::Event;
+    use stead_node::Clock;
 
     use super::*;
     use crate::{
-        membership::node_blocklist::NodeBlocklist, rpc::node_transport::NodeTransport,
-        test_consensus::TestConsensus,
+        membership::node_blocklist::NodeBlocklist,
+        rpc::node_transport::NodeTransport,
+        test_consensus::{EmptyCatalog, TestConsensus},
     };
-
-    /// Serves no types. [`TypeCatalog::apply`] blocks until the test sends a message.
-    struct SlowCatalog {
-        applying: mpsc::Sender<()>,
-        finish: Mutex<mpsc::Receiver<()>>,
-    }
-
-    impl TypeCatalog for SlowCatalog {
-        fn types(&self) -> Arc<Vec<Arc<DeployedType>>> {
-            Arc::default()
-        }
-
-        fn unavailable_reason(&self, _: &EntityType) -> Option<String> {
-            None
-        }
-
-        fn plan(&self, _: TypeChange, _: TimestampMs) -> Result<TypeMetadata, DeployError> {
-            unreachable!("the test plans no change")
-        }
-
-        fn apply(&self, _: &EntityType, _: TypeMetadata) -> Result<(), DeployError> {
-            self.applying.send(()).expect("the test receives it");
-            self.finish.lock().recv().expect("the test sends it");
-            Ok(())
-        }
-
-        fn component(&self, _: ComponentHash) -> Result<Option<Vec<u8>>, DeployError> {
-            Ok(None)
-        }
-
-        fn store_component(&self, _: ComponentHash, _: &[u8]) -> Result<(), DeployError> {
-            Ok(())
-        }
-
-        fn remove_unused_components(&self) {}
-
-        fn component_bytes_max(&self) -> u64 {
-            0
-        }
-    }
 
     /// A node that was still compiling a new type reported it as unknown, so callers gave up.
     #[tokio::test(flavor = "multi_thread")]
@@ -423,13 +380,18 @@ mod tests {
         test.wait_for_leadership(test.count.metadata()).await;
         let (applying, is_applying) = mpsc::channel();
         let (finish, finished) = mpsc::channel();
+        let finished = Mutex::new(finished);
+        let apply = move || {
+            applying.send(()).expect("the test receives it");
+            finished.lock().recv().expect("the test sends it")
+        };
         let (own_id, clock) = (test.consensus.node_id(), Clock::system());
         let log = MetadataLog::new(test.consensus.clone(), test.count, clock.clone());
         let sync = Arc::new(TypeSync::new(
             log.clone(),
             test.consensus.clone(),
             test.count,
-            Arc::new(SlowCatalog { applying, finish: Mutex::new(finished) }),
+            Arc::new(EmptyCatalog(apply)),
             LivenessTable::new(own_id, clock, NodeBlocklist::default()),
             RpcClient::new(own_id, Arc::new(NodeTransport::default())),
         ));

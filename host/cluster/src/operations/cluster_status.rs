@@ -22,7 +22,7 @@ use crate::{
     membership::liveness::{KnownNode, LivenessTable},
     metadata::{leader::MetadataLeader, node_decisions::NodeDecisionLog},
     recovery::quorum_loss::QuorumLossDetector,
-    rpc::messages::{Request, expect_response},
+    requests::target_placements::TargetPlacements,
 };
 
 /// How long the metadata leader may take to report the target placements.
@@ -136,9 +136,7 @@ impl StatusReporter {
     }
 
     async fn target_placements(&self) -> BTreeMap<PartitionId, TargetPlacement> {
-        let extract = expect_response!(TargetPlacements);
-        let targets =
-            self.metadata.query(Request::TargetPlacements, TARGETS_TIMEOUT, extract).await;
+        let targets = self.metadata.query(TargetPlacements, TARGETS_TIMEOUT).await;
         targets.flatten().unwrap_or_default().into_iter().collect()
     }
 

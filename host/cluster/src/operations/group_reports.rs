@@ -13,10 +13,10 @@ use tokio::sync::watch;
 use super::node_health::NodeHealth;
 use crate::{
     membership::liveness::LivenessTable,
-    rpc::{
-        client::RpcClient,
-        messages::{Request, Response, expect_response},
+    requests::{
+        group_statuses::GroupStatuses, node_counters, node_details::NodeDetails, node_health,
     },
+    rpc::{client::RpcClient, request::Request as _},
 };
 
 /// How long a node may take to report.
@@ -139,9 +139,8 @@ impl ReportCollector {
 
     /// Collects the groups of all alive nodes.
     pub async fn groups(&self) -> GroupReports {
-        let (nodes, extract) = (self.liveness.alive(), expect_response!(GroupStatuses));
-        let reports =
-            self.rpc.call_all(nodes, &Request::GroupStatuses, REPORT_TIMEOUT, extract).await;
+        let nodes = self.liveness.alive();
+        let reports = self.rpc.call_all(nodes, &GroupStatuses, REPORT_TIMEOUT).await;
         let by_partition = reports.into_iter().map(|(node, groups)| {
             (node, groups.into_iter().collect::<BTreeMap<PartitionId, GroupStatus>>())
         });
@@ -156,24 +155,23 @@ impl ReportCollector {
 
     /// Collects the health of all alive nodes.
     pub async fn health(&self) -> BTreeMap<NodeId, NodeHealth> {
-        let has_details = self.level() >= FormatLevel::HANDOVER;
-        let request = if has_details { Request::NodeDetails } else { Request::NodeHealth };
-        let extract = |response| match response {
-            Response::NodeHealth(health) => Some(health),
-            Response::NodeDetails(health, details) => {
-                Some(NodeHealth { details: Some(details), ..health })
-            }
-            _ => None,
-        };
-        self.rpc.call_all(self.liveness.alive(), &request, REPORT_TIMEOUT, extract).await
+        let nodes = self.liveness.alive();
+        if self.level() < NodeDetails::LEVEL {
+            return self.rpc.call_all(nodes, &node_health::NodeHealth, REPORT_TIMEOUT).await;
+        }
+        let reports = self.rpc.call_all(nodes, &NodeDetails, REPORT_TIMEOUT).await.into_iter();
+        reports
+            .map(|(node, (health, details))| {
+                (node, NodeHealth { details: Some(details), ..health })
+            })
+            .collect()
     }
 
     /// Collects the counters of all alive nodes. `None` if a node doesn't respond.
     pub async fn counters(&self) -> BTreeMap<NodeId, Option<NodeCounters>> {
-        let (nodes, extract) = (self.liveness.alive(), expect_response!(NodeCounters));
-        let request = Request::NodeCounters;
-        let mut counters =
-            self.rpc.call_all(nodes.clone(), &request, REPORT_TIMEOUT, extract).await;
+        let nodes = self.liveness.alive();
+        let request = node_counters::NodeCounters;
+        let mut counters = self.rpc.call_all(nodes.clone(), &request, REPORT_TIMEOUT).await;
         nodes.into_iter().map(|node| (node, counters.remove(&node))).collect()
     }
 }

@@ -8,17 +8,13 @@ use std::{
 
 use futures::StreamExt as _;
 use stead_consensus::{Consensus, GroupStatus, MembershipChange};
-use stead_model::{NodeId, PartitionCount, PartitionId, SequenceNumber};
+use stead_model::{Backoff, NodeId, PartitionCount, PartitionId, SequenceNumber};
 use stead_placement::Step;
 use tokio::time::Instant;
 
 use crate::{
-    membership::liveness::LivenessTable,
-    metadata::type_sync::TypeSync,
-    rpc::{
-        client::RpcClient,
-        messages::{Request, expect_response},
-    },
+    membership::liveness::LivenessTable, metadata::type_sync::TypeSync,
+    requests::sync_types::SyncTypes, rpc::client::RpcClient,
 };
 
 /// How long the next leader may take to load the deployed types.
@@ -35,8 +31,7 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(8);
 const TRANSFERS_IN_SEQUENCE: usize = 32;
 /// The pause of a node without all types between two attempts to pass on its leaderships. It doubles while no
 /// other node can take them.
-const PASS_ON_DELAY_MIN: Duration = Duration::from_millis(100);
-const PASS_ON_DELAY_MAX: Duration = Duration::from_millis(1_600);
+const PASS_ON_DELAYS: Backoff = Backoff::from_millis(100, 1_600);
 /// Voters that lack at most this many entries are equally good as the next leader.
 const EQUAL_LAG_MAX: u64 = 64;
 
@@ -104,9 +99,9 @@ impl StepExecutor {
 
     /// A node that has just joined loads the deployed types before it can lead.
     async fn check_types_synced(&self, node: NodeId) -> Result<(), String> {
-        let request = Request::SyncTypes { through: SequenceNumber(0) };
+        let request = SyncTypes { through: SequenceNumber(0) };
         let deadline = Instant::now() + SYNC_TIMEOUT;
-        match self.rpc.call(node, request, deadline, expect_response!(TypesSynced)).await {
+        match self.rpc.call(node, request, deadline).await {
             Ok(true) => Ok(()),
             Ok(false) | Err(_) => {
                 Err(format!("node {} has not loaded all deployed types yet", node.short()))
@@ -115,9 +110,9 @@ impl StepExecutor {
     }
 
     async fn synced_peers(&self) -> BTreeSet<NodeId> {
-        let (peers, extract) = (self.liveness.alive_peers(), expect_response!(TypesSynced));
-        let request = Request::SyncTypes { through: SequenceNumber(0) };
-        let synced = self.rpc.call_all(peers, &request, SYNC_QUERY_TIMEOUT, extract).await;
+        let peers = self.liveness.alive_peers();
+        let request = SyncTypes { through: SequenceNumber(0) };
+        let synced = self.rpc.call_all(peers, &request, SYNC_QUERY_TIMEOUT).await;
         synced.into_iter().filter_map(|(node, is_synced)| is_synced.then_some(node)).collect()
     }
 
@@ -154,13 +149,12 @@ impl StepExecutor {
     /// Placement gives such a node no leadership. But the node votes, so it can win an election, and compiling
     /// can take much longer than callers wait. It must not abstain from elections: it may have the only newest log.
     pub async fn pass_on_while_loading(&self, types: &TypeSync) {
-        let (mut delay, mut failed) = (PASS_ON_DELAY_MIN, BTreeSet::new());
+        let (mut delays, mut failed) = (PASS_ON_DELAYS, BTreeSet::new());
         loop {
             types.wait_until_unsynced().await;
-            tokio::time::sleep(delay).await;
-            delay = (delay * 2).min(PASS_ON_DELAY_MAX);
+            tokio::time::sleep(delays.next_delay()).await;
             if types.is_synced() || !self.count.all().any(|partition| self.leads(partition)) {
-                delay = PASS_ON_DELAY_MIN;
+                delays.reset();
                 continue;
             }
             // A stopping node refuses, so the next attempt goes to another node.
@@ -174,7 +168,7 @@ impl StepExecutor {
                 },
             );
             for (to, result) in futures::future::join_all(transfers).await {
-                delay = PASS_ON_DELAY_MIN;
+                delays.reset();
                 failed.extend(result.is_err().then_some(to));
             }
         }

@@ -3,14 +3,11 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::{Mutex, MutexGuard};
-use stead_model::{NodeId, PartitionId};
+use stead_model::{Backoff, NodeId, PartitionId};
 use stead_placement::{Change, Step};
 use tokio::time::Instant;
 
-use crate::rpc::{
-    client::RpcClient,
-    messages::{Request, expect_response},
-};
+use crate::{requests::placement_step::PlacementStep, rpc::client::RpcClient};
 
 /// How long a step may take. The copy of a large replica takes longer, but by then the learner
 /// is a member, and the planner waits for it.
@@ -63,7 +60,7 @@ impl Steps {
         let previous = self.failures.remove(&partition).filter(|failure| failure.step == step);
         if has_failed {
             let retries = previous.map_or(0, |failure| failure.retries.saturating_add(1));
-            let delay = RETRY_DELAY_MIN.saturating_mul(1 << retries.min(16)).min(RETRY_DELAY_MAX);
+            let delay = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX).delay(retries);
             self.failures.insert(partition, Failure { step, retries, retry_at: now + delay });
         }
     }
@@ -117,9 +114,9 @@ impl StepTracker {
         tracing::info!(leader = %leader.short(), "placement starts a step: {step}");
         let tracker = self.clone();
         tokio::spawn(async move {
-            let request = Request::PlacementStep(step.clone());
+            let request = PlacementStep(step.clone());
             let deadline = Instant::now() + STEP_TIMEOUT;
-            let call = tracker.rpc.call(leader, request, deadline, expect_response!(PlacementStep));
+            let call = tracker.rpc.call(leader, request, deadline);
             let result = match tokio::time::timeout_at(deadline, call).await {
                 Ok(Ok(result)) => result,
                 Ok(Err(error)) => Err(error.to_string()),

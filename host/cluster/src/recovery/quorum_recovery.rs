@@ -30,18 +30,18 @@ use crate::{
     membership::{liveness::LivenessTable, node_blocklist::NodeBlocklist},
     metadata::{
         leader::MetadataLeader,
-        log::MetadataLog,
-        node_decisions::{DECISIONS_MAX, Decision, NodeDecisionLog, NodeDecisions},
+        node_decisions::{DECISIONS_MAX, NodeDecisionLog, NodeDecisions},
     },
     operations::{
         group_reports::{GroupReports, ReportCollector},
         node_health::NodeHealth,
     },
-    router::LeaderDirectory,
-    rpc::{
-        client::RpcClient,
-        messages::{Request, expect_response},
+    requests::{
+        bootstrap_group::BootstrapGroup, force_single_voter::ForceSingleVoter,
+        reject_messages_of::RejectMessagesOf, remove_nodes::RemoveNodes,
     },
+    router::LeaderDirectory,
+    rpc::client::RpcClient,
 };
 
 /// How long each step may take.
@@ -80,7 +80,6 @@ pub struct QuorumRecovery {
     pub(crate) liveness: LivenessTable,
     pub(crate) removed: NodeBlocklist,
     pub(crate) reports: ReportCollector,
-    pub(crate) log: MetadataLog,
     pub(crate) decisions: Arc<NodeDecisionLog>,
     pub(crate) metadata: MetadataLeader,
     pub(crate) rpc: RpcClient,
@@ -135,8 +134,8 @@ impl QuorumRecovery {
             self.execute_action(metadata, action).await?;
             self.wait_for_leaders(BTreeSet::from([metadata])).await?;
         }
-        let request = Request::RemoveNodes(lost);
-        self.metadata.change(&request, STEP_TIMEOUT, expect_response!(NodesRemoved)).await?;
+        let request = RemoveNodes(lost);
+        self.metadata.change(&request, STEP_TIMEOUT).await?;
         let others = || actions.iter().filter(|(partition, _)| **partition != metadata);
         let steps = others().map(|(partition, action)| self.execute_action(*partition, action));
         for result in futures::future::join_all(steps).await {
@@ -251,10 +250,9 @@ impl QuorumRecovery {
         lost: &BTreeSet<NodeId>,
     ) -> Result<(), ClusterChangeError> {
         self.removed.extend(lost.iter().copied());
-        let (request, extract) =
-            (Request::RejectMessagesOf(lost.clone()), expect_response!(MessagesRejected));
+        let request = RejectMessagesOf(lost.clone());
         let nodes = reports.0.keys().copied();
-        let confirmed = self.rpc.call_all(nodes, &request, STEP_TIMEOUT, extract).await;
+        let confirmed = self.rpc.call_all(nodes, &request, STEP_TIMEOUT).await;
         match reports.0.keys().find(|node| !confirmed.contains_key(node)) {
             Some(node) => Err(ClusterChangeError::Unavailable(format!(
                 "node {} did not confirm that it rejects messages of the lost nodes; try again",
@@ -269,18 +267,17 @@ impl QuorumRecovery {
         partition: PartitionId,
         action: &Action,
     ) -> Result<(), ClusterChangeError> {
-        let (node, request) = match action {
+        let deadline = Instant::now() + STEP_TIMEOUT;
+        let result = match *action {
             Action::None | Action::Wait(_) => return Ok(()),
             Action::ContinueFrom { survivor, lost, above } => {
-                (*survivor, Request::ForceSingleVoter { partition, lost: *lost, above: *above })
+                self.rpc.call(survivor, ForceSingleVoter { partition, lost, above }, deadline).await
             }
             Action::CreateAnew => {
                 tracing::warn!(%partition, "no replica remains: the partition starts empty");
-                (self.own_id, Request::BootstrapGroup { partition })
+                self.rpc.call(self.own_id, BootstrapGroup { partition }, deadline).await
             }
         };
-        let deadline = Instant::now() + STEP_TIMEOUT;
-        let result = self.rpc.call(node, request, deadline, expect_response!(GroupRecovered)).await;
         result.map_err(|error| error.to_string()).flatten().map_err(|reason| {
             ClusterChangeError::Unavailable(format!(
                 "partition {partition} is not recovered yet: {reason}; try again"
@@ -304,21 +301,6 @@ impl QuorumRecovery {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-    }
-
-    /// Records the removal of nodes. To be called on the metadata leader.
-    ///
-    /// # Errors
-    /// If the removal could not be recorded.
-    pub async fn remove_nodes(&self, nodes: BTreeSet<NodeId>) -> Result<(), ClusterChangeError> {
-        let decisions = Arc::clone(&self.decisions);
-        let record = |change| async move {
-            let removed = decisions.current().removed;
-            let new: Vec<_> =
-                nodes.difference(&removed).map(|node| (*node, Decision::Remove)).collect();
-            if new.is_empty() { Ok(()) } else { decisions.record(&change, &new).await }
-        };
-        Ok(self.log.change(record).await??)
     }
 }
 

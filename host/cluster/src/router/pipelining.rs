@@ -7,7 +7,7 @@ use stead_model::{Command, Message, Origin};
 use tokio::time::Instant;
 
 use super::{Attempt, EarlierAttempts, Router, attempt, crashes::Crash, is_retried};
-use crate::rpc::messages::{Request, expect_response};
+use crate::requests::pipelined_messages::PipelinedMessages;
 
 impl Router {
     /// Sends pipelined messages. Returns the position of the last message that has a result, and that result. Later
@@ -25,9 +25,8 @@ impl Router {
         let commands = || std::iter::once(first).chain(following);
         let mut earlier = EarlierAttempts::default();
         if let Some(leader) = self.leaders.leader(self.count.partition_of(&first.address)) {
-            let request = Request::PipelinedMessages(commands().cloned().map(Into::into).collect());
-            let result =
-                self.rpc.call(leader, request, deadline(), expect_response!(Command)).await;
+            let request = PipelinedMessages(commands().cloned().map(Into::into).collect());
+            let result = self.rpc.call(leader, request, deadline()).await;
             if let Some(crash) = Crash::of_attempt(&result)
                 && let Err(error) = earlier.crashes.add(leader, crash)
             {

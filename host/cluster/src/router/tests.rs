@@ -6,10 +6,15 @@ use parking_lot::Mutex;
 use stead_model::{Attempt, Message, MessageResult, Origin, Rejection, RequestId, SequenceNumber};
 
 use super::*;
-use crate::rpc::{
-    client::RpcTransport,
-    messages::{decode_request, encode_response},
+use crate::{
+    requests::pipelined_messages::PipelinedMessages,
+    rpc::{client::RpcTransport, codec},
 };
+
+/// What a node replies to an attempt.
+enum Response {
+    Command(Result<CommandReply, CallError>),
+}
 
 /// A cluster of other nodes: its leader, and the result of each attempt.
 struct FakeCluster {
@@ -69,19 +74,23 @@ impl RpcTransport for Shared {
         request: Bytes,
         _deadline: Instant,
     ) -> BoxFuture<'static, Result<Bytes, RpcError>> {
-        let (request, _) = decode_request(&request).expect("a request");
-        let commands = match request {
-            Request::Command(command) => vec![command.into()],
-            Request::PipelinedMessages(commands) => {
-                commands.into_iter().map(Command::from).collect()
+        let (_, tag, fields) = codec::split_request(&request).expect("a request");
+        let commands = match tag {
+            command::Command::TAG => {
+                vec![codec::decode::<command::Command>(fields).expect("a command").0]
+            }
+            PipelinedMessages::TAG => {
+                codec::decode::<PipelinedMessages>(fields).expect("messages").0
             }
             _ => panic!("only commands are sent"),
         };
-        let attempts = commands.into_iter().map(|command| (to, command));
+        let attempts = commands.into_iter().map(|command| (to, command.into()));
         self.0.attempts.lock().extend(attempts);
         let result = self.0.results.lock().pop_front();
         let result = result.expect("no further attempt");
-        Box::pin(std::future::ready(result.map(|response| encode_response(&response))))
+        Box::pin(std::future::ready(result.map(|response| match response {
+            Response::Command(reply) => codec::encode_reply::<command::Command>(reply),
+        })))
     }
 }
 
@@ -179,7 +188,7 @@ async fn new_leader_is_soon_called_again_after_a_refusal() {
     };
     let (result, elected_at) = tokio::join!(send(&cluster), elect);
     assert_eq!(result, Ok(reply()));
-    assert!(elected_at.elapsed() <= RETRY_DELAY_MIN + Duration::from_millis(1));
+    assert!(elected_at.elapsed() <= RETRY_DELAYS.delay(0) + Duration::from_millis(1));
 }
 
 #[tokio::test(start_paused = true)]

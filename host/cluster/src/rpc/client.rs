@@ -13,7 +13,11 @@ use stead_model::{FormatLevel, NodeId};
 use stead_telemetry::trace_state;
 use tokio::{sync::watch, time::Instant};
 
-use super::messages::{Request, Response, decode_response, encode_request};
+use super::{
+    codec::{self, WithTraceStates},
+    request::{Call, Request},
+    server::RpcServer,
+};
 
 /// How much earlier than its caller a remote node gives up, so that its response arrives in
 /// time.
@@ -28,17 +32,6 @@ pub trait RpcTransport: Send + Sync + 'static {
         request: Bytes,
         deadline: Instant,
     ) -> BoxFuture<'static, Result<Bytes, RpcError>>;
-}
-
-/// Handles requests on the node that receives them.
-pub trait RequestHandler: Send + Sync + 'static {
-    /// Handles a request of the node `from`.
-    fn handle(
-        self: Arc<Self>,
-        from: NodeId,
-        request: Request,
-        deadline: Instant,
-    ) -> BoxFuture<'static, Response>;
 }
 
 /// Why a call has no response.
@@ -76,8 +69,8 @@ pub struct RpcClient(Arc<Inner>);
 struct Inner {
     own_id: NodeId,
     transport: Arc<dyn RpcTransport>,
-    /// Weak, because parts of the handler own clones of this client.
-    local: OnceLock<Weak<dyn RequestHandler>>,
+    /// Weak, because its handlers own clones of this client.
+    local: OnceLock<Weak<RpcServer>>,
     /// The cluster's level.
     level: OnceLock<watch::Receiver<FormatLevel>>,
 }
@@ -94,8 +87,8 @@ impl RpcClient {
         Self(Arc::new(Inner { own_id, transport, local: OnceLock::new(), level: OnceLock::new() }))
     }
 
-    /// Sets the handler of calls to this node.
-    pub(crate) fn set_local(&self, handler: Weak<dyn RequestHandler>) {
+    /// Sets the server of calls to this node.
+    pub(crate) fn set_local(&self, handler: Weak<RpcServer>) {
         assert!(self.0.local.set(handler).is_ok(), "the local handler is set once");
     }
 
@@ -104,69 +97,81 @@ impl RpcClient {
         assert!(self.0.level.set(level).is_ok(), "the level is set once");
     }
 
-    /// Encodes a request for another node. Commands take the states of their traces along.
-    fn encode(&self, request: &Request, timeout: Duration) -> Bytes {
-        let commands = match request {
-            Request::Command(command) => std::slice::from_ref(command),
-            Request::PipelinedMessages(commands) => commands,
-            _ => &[],
-        };
-        let traces = commands.iter().filter_map(|command| Some(command.trace?.trace_id));
-        let states: Vec<_> =
-            traces.filter_map(|trace| Some((trace, trace_state::find(trace)?))).collect();
-        let request = encode_request(request, timeout);
-        let is_supported =
-            || self.0.level.get().is_some_and(|level| *level.borrow() >= FormatLevel::READERS);
-        match !states.is_empty() && is_supported() {
-            true => encode_request(&Request::WithTraceStates { states, request }, timeout),
-            false => request,
-        }
+    /// Whether all nodes are known to have a format level.
+    fn has_level(&self, level: FormatLevel) -> bool {
+        level == FormatLevel::FIRST
+            || self.0.level.get().is_some_and(|known| *known.borrow() >= level)
     }
 
-    /// Calls a node. `extract` takes the result out of the expected kind of response; see
-    /// [`expect_response!`](super::messages::expect_response).
+    /// Encodes a request for another node, with the states of its traces.
+    fn encode<R: Request>(&self, request: &R, timeout: Duration) -> Bytes {
+        let states = request.traces().filter_map(|trace| Some((trace, trace_state::find(trace)?)));
+        let states: Vec<_> = states.collect();
+        let request = codec::encode_request(R::TAG, request, timeout);
+        if states.is_empty() || !self.has_level(WithTraceStates::LEVEL) {
+            return request;
+        }
+        codec::encode_request(WithTraceStates::TAG, &WithTraceStates { states, request }, timeout)
+    }
+
+    /// Calls a node. Another node gets a request only when the cluster has reached its level.
     ///
     /// # Errors
     /// See [`RpcError`].
-    pub async fn call<T>(
+    pub(crate) fn call<R: Request>(
         &self,
         to: NodeId,
-        request: Request,
+        request: R,
         deadline: Instant,
-        extract: impl FnOnce(Response) -> Option<T>,
-    ) -> Result<T, RpcError> {
-        let response = if to == self.0.own_id {
-            let handler = self.0.local.get().and_then(Weak::upgrade);
-            let stopping = || RpcError::NotExecuted("this node is stopping".into());
-            handler.ok_or_else(stopping)?.handle(to, request, deadline).await
-        } else {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let request = self.encode(&request, left.saturating_sub(RESPONSE_MARGIN));
-            let response = self.0.transport.call(to, request, deadline).await?;
-            decode_response(&response).map_err(RpcError::outcome_unknown)?
-        };
-        if let Response::Refused(reason) = response {
-            return Err(RpcError::NotExecuted(reason));
-        }
-        extract(response).ok_or_else(|| {
-            tracing::error!(node = %to.short(), "a response doesn't match its request");
-            RpcError::outcome_unknown("the response doesn't match the request; see the log")
-        })
+    ) -> impl Future<Output = Result<R::Reply, RpcError>> {
+        self.call_if(self.has_level(R::LEVEL), to, request, deadline)
     }
 
-    /// Sends one request to several nodes at once, and returns the responses that arrive in
-    /// time.
-    pub async fn call_all<T>(
+    /// [`Self::call`] for a caller that has found out by itself whether the node knows the request.
+    pub(crate) async fn call_if<R: Request>(
+        &self,
+        is_known: bool,
+        to: NodeId,
+        request: R,
+        deadline: Instant,
+    ) -> Result<R::Reply, RpcError> {
+        if to == self.0.own_id {
+            let server = self.0.local.get().and_then(Weak::upgrade);
+            let started = server
+                .ok_or("this node is stopping")
+                .and_then(|server| server.start(request, Call { from: to, deadline }));
+            return Ok(started.map_err(|reason| RpcError::NotExecuted(reason.into()))?.await);
+        }
+        if !is_known {
+            return Err(RpcError::NotExecuted(needs_level("the request", R::LEVEL)));
+        }
+        let left = deadline.saturating_duration_since(Instant::now());
+        let request = self.encode(&request, left.saturating_sub(RESPONSE_MARGIN));
+        match codec::decode_reply::<R>(&self.0.transport.call(to, request, deadline).await?) {
+            Ok(reply) => reply.map_err(RpcError::NotExecuted),
+            Err(error) => {
+                tracing::error!(node = %to.short(), %error, "a reply can't be read");
+                Err(RpcError::outcome_unknown(error.to_string()))
+            }
+        }
+    }
+
+    /// Sends one request to several nodes at once, and returns the replies that arrive in time.
+    pub(crate) async fn call_all<R: Request>(
         &self,
         nodes: impl IntoIterator<Item = NodeId>,
-        request: &Request,
+        request: &R,
         timeout: Duration,
-        extract: impl Fn(Response) -> Option<T>,
-    ) -> BTreeMap<NodeId, T> {
-        let (deadline, extract) = (Instant::now() + timeout, &extract);
+    ) -> BTreeMap<NodeId, R::Reply> {
+        let deadline = Instant::now() + timeout;
         let calls = nodes.into_iter().map(|node| async move {
-            Some((node, self.call(node, request.clone(), deadline, extract).await.ok()?))
+            Some((node, self.call(node, request.clone(), deadline).await.ok()?))
         });
         futures::future::join_all(calls).await.into_iter().flatten().collect()
     }
+}
+
+/// The error message for something that the cluster's format level doesn't allow yet.
+pub(crate) fn needs_level(what: &str, level: FormatLevel) -> String {
+    format!("{what} needs format level {}: upgrade all nodes", level.0)
 }

@@ -1,11 +1,10 @@
 //! The payload limits between nodes: everything that one node may hold under its settings must
 //! be able to reach another.
 
+use stead_backup::READ_BYTES;
 use stead_delivery::LEASE_BYTES_MAX;
 use stead_node::{NodeOptions, PAGE_BYTES_MAX, SUBSCRIBED_BYTES_MAX};
 use stead_transport::{Channel, ChannelLimits, PAYLOAD_BYTES_MAX, PerChannel};
-
-use crate::backup::replica_reader::READ_BYTES;
 
 /// Room for names, addresses and lengths around the largest content.
 const ENVELOPE_BYTES: u64 = 1 << 20;

@@ -1,9 +1,9 @@
-//! RPC between the nodes of a cluster: messages, client, server, and their use of the
-//! transport.
+//! RPC between the nodes of a cluster: what a request is, how it is sent and handled, and its use of the transport.
+//! The requests themselves are in [`crate::requests`].
 
 pub mod client;
-pub mod command;
+pub mod codec;
 pub mod limits;
-pub mod messages;
 pub mod node_transport;
+pub mod request;
 pub mod server;

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use stead_consensus::{Consensus, RaftChannel, RaftTransport, RaftTransportError};
 use stead_model::NodeId;
-use stead_node::SandboxGuests;
 use stead_transport::{
     CallError, Channel, DisconnectReason, PeerInfo, RequestHandler, Responder, Transport,
 };
@@ -155,7 +154,7 @@ impl RaftTransport for NodeTransport {
 /// Handles incoming messages: RPC requests go to the server, all others to consensus.
 pub(crate) struct IncomingMessages {
     pub consensus: Consensus,
-    pub server: Weak<RpcServer<SandboxGuests>>,
+    pub server: Weak<RpcServer>,
     /// Runs the requests.
     pub runtime: Handle,
     pub removed: NodeBlocklist,

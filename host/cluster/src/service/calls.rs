@@ -6,10 +6,7 @@ use futures::future::BoxFuture;
 use stead_api::{CallError, CallService, CommandReply, DeferredCommand};
 use stead_model::{Address, Command, Query, RequestId};
 
-use crate::{
-    cluster::Cluster,
-    rpc::messages::{Request, expect_response},
-};
+use crate::{cluster::Cluster, requests::deferred_command};
 
 impl CallService for Cluster {
     fn command(
@@ -34,10 +31,8 @@ impl CallService for Cluster {
         request_id: RequestId,
         wait_ms: u64,
     ) -> BoxFuture<'_, Result<Option<DeferredCommand>, CallError>> {
-        Box::pin(async move {
-            let of = address.clone();
-            let request = Request::DeferredCommand { address, request_id, wait_ms };
-            self.0.core.read(&of, request, expect_response!(DeferredCommand)).await
-        })
+        let request =
+            move |address| deferred_command::DeferredCommand { address, request_id, wait_ms };
+        Box::pin(self.0.core.on_leader(address, request))
     }
 }

@@ -9,10 +9,8 @@ use stead_api::{
 };
 use stead_model::NodeId;
 
-use crate::{
-    backup,
-    cluster::{Cluster, Member},
-};
+use super::backups;
+use crate::cluster::{Cluster, Member};
 
 impl ClusterService for Cluster {
     fn create_cluster(&self) -> BoxFuture<'_, Result<CreatedCluster, ClusterChangeError>> {
@@ -68,7 +66,7 @@ impl ClusterService for Cluster {
                     return Err(CallError::unavailable("this node has not joined a cluster"));
                 }
             };
-            backup::requests::serve(&self.0.core, self.0.node.clock(), cluster, request).await
+            backups::serve(&self.0.core, self.0.node.clock(), cluster, request).await
         })
     }
 }

@@ -1,19 +1,21 @@
 //! Implements [`EntityService`] for a node.
 
-use std::{ops::RangeInclusive, time::Duration};
+use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 
 use futures::future::BoxFuture;
 use stead_api::{
     CallError, EntityService, EntitySnapshot, EntityStatus, EntityTimer, EventPage, TracedCommand,
 };
-use stead_model::{
-    Address, EntityId, EntityType, FormatLevel, SequenceNumber, TimerFailure, TraceId,
-};
+use stead_model::{Address, EntityId, EntityType, SequenceNumber, TimerFailure, TraceId};
 
-use super::needs_deletions_level;
 use crate::{
     cluster::Cluster,
-    rpc::messages::{Request, expect_response},
+    requests::{
+        cancel_timer::CancelTimer, discard_snapshot::DiscardSnapshot, entities::Entities,
+        entity_status, events::Events, snapshot::Snapshot, take_snapshot::TakeSnapshot,
+        timer_failures::TimerFailures, timers::Timers, trace::Trace,
+    },
+    rpc::{client::needs_level, request::Request as _},
 };
 
 /// How often a caller polls another node for new events of an entity.
@@ -26,14 +28,22 @@ impl EntityService for Cluster {
         after: Option<EntityId>,
         count_max: usize,
     ) -> BoxFuture<'_, Result<Vec<EntityId>, CallError>> {
-        Box::pin(self.0.core.router.entities(entity_type, after, count_max))
+        Box::pin(async move {
+            let request = |partitions| Entities {
+                partitions,
+                entity_type: entity_type.clone(),
+                after: after.clone(),
+                count_max: count_max as u64,
+            };
+            let mut entities = self.0.core.router.on_all_leaders(request).await?;
+            entities.sort_unstable();
+            entities.truncate(count_max);
+            Ok(entities)
+        })
     }
 
     fn entity_status(&self, address: Address) -> BoxFuture<'_, Result<EntityStatus, CallError>> {
-        Box::pin(async move {
-            let request = Request::EntityStatus(address.clone());
-            self.0.core.read(&address, request, expect_response!(EntityStatus)).await
-        })
+        Box::pin(self.0.core.on_leader(address, entity_status::EntityStatus))
     }
 
     fn events(
@@ -42,12 +52,13 @@ impl EntityService for Cluster {
         range: RangeInclusive<u64>,
         count_max: usize,
     ) -> BoxFuture<'_, Result<EventPage, CallError>> {
-        Box::pin(async move {
-            let (from, to) = (*range.start(), *range.end());
-            let count_max = count_max as u64;
-            let request = Request::Events { address: address.clone(), from, to, count_max };
-            self.0.core.read(&address, request, expect_response!(Events)).await
-        })
+        let ((from, to), count_max) = (range.into_inner(), count_max as u64);
+        Box::pin(self.0.core.on_leader(address, move |address| Events {
+            address,
+            from,
+            to,
+            count_max,
+        }))
     }
 
     fn wait_for_events(&self, address: Address, _after: SequenceNumber) -> BoxFuture<'_, ()> {
@@ -64,46 +75,52 @@ impl EntityService for Cluster {
 
     fn trace(
         &self,
-        ids: Vec<TraceId>,
+        mut ids: Vec<TraceId>,
         count_max: usize,
     ) -> BoxFuture<'_, Result<Vec<TracedCommand>, CallError>> {
-        Box::pin(self.0.core.trace(ids, count_max))
+        Box::pin(async move {
+            let commands = self.traced(&ids, count_max).await?;
+            // If an id is that of a request, the request's trace is returned.
+            let mentioned =
+                commands.iter().filter_map(|command| command.cause.trace_id.parse().ok());
+            let others: BTreeSet<TraceId> = mentioned.filter(|id| !ids.contains(id)).collect();
+            if others.is_empty() {
+                return Ok(commands);
+            }
+            ids.extend(others);
+            self.traced(&ids, count_max).await
+        })
     }
 
     fn snapshot(
         &self,
         address: Address,
     ) -> BoxFuture<'_, Result<Option<EntitySnapshot>, CallError>> {
-        Box::pin(async move {
-            let request = Request::Snapshot(address.clone());
-            self.0.core.read(&address, request, expect_response!(Snapshot)).await
-        })
+        Box::pin(self.0.core.on_leader(address, Snapshot))
     }
 
     fn take_snapshot(&self, address: Address) -> BoxFuture<'_, Result<EntitySnapshot, CallError>> {
         Box::pin(async move {
             self.0.core.check_type(&address.entity_type)?;
-            let request = Request::TakeSnapshot(address.clone());
-            self.0.core.read(&address, request, expect_response!(SnapshotTaken)).await
+            self.0.core.on_leader(address, TakeSnapshot).await
         })
     }
 
     fn discard_snapshot(&self, address: Address) -> BoxFuture<'_, Result<bool, CallError>> {
         Box::pin(async move {
             self.0.core.check_type(&address.entity_type)?;
-            if !self.0.core.level.reaches(FormatLevel::DELETIONS).await {
-                return Err(CallError::unavailable(needs_deletions_level("discarding a snapshot")));
+            if !self.0.core.level.reaches(DiscardSnapshot::LEVEL).await {
+                return Err(CallError::unavailable(needs_level(
+                    "discarding a snapshot",
+                    DiscardSnapshot::LEVEL,
+                )));
             }
-            let request = Request::DiscardSnapshot(address.clone());
-            self.0.core.read(&address, request, expect_response!(SnapshotDiscarded)).await
+            self.0.core.on_leader(address, DiscardSnapshot).await
         })
     }
 
     fn timers(&self, address: Address) -> BoxFuture<'_, Result<Vec<EntityTimer>, CallError>> {
-        Box::pin(async move {
-            let request = Request::Timers(address.clone());
-            self.0.core.read(&address, request, expect_response!(Timers)).await
-        })
+        Box::pin(self.0.core.on_leader(address, Timers))
     }
 
     fn timer_failures(
@@ -111,11 +128,10 @@ impl EntityService for Cluster {
         address: Address,
     ) -> BoxFuture<'_, Result<Vec<TimerFailure>, CallError>> {
         Box::pin(async move {
-            if self.0.core.level.report().cluster < FormatLevel::DELETIONS {
+            if self.0.core.level.report().cluster < TimerFailures::LEVEL {
                 return Ok(Vec::new());
             }
-            let request = Request::TimerFailures(address.clone());
-            self.0.core.read(&address, request, expect_response!(TimerFailures)).await
+            self.0.core.on_leader(address, TimerFailures).await
         })
     }
 
@@ -124,9 +140,22 @@ impl EntityService for Cluster {
         address: Address,
         name: String,
     ) -> BoxFuture<'_, Result<bool, CallError>> {
-        Box::pin(async move {
-            let request = Request::CancelTimer(address.clone(), name);
-            self.0.core.read(&address, request, expect_response!(TimerCancelled)).await
-        })
+        Box::pin(self.0.core.on_leader(address, |address| CancelTimer(address, name)))
+    }
+}
+
+impl Cluster {
+    /// Lists the commands that belong to one of the traces, ordered by time.
+    async fn traced(
+        &self,
+        ids: &[TraceId],
+        count_max: usize,
+    ) -> Result<Vec<TracedCommand>, CallError> {
+        let request =
+            |partitions| Trace { partitions, ids: ids.to_vec(), count_max: count_max as u64 };
+        let mut commands = self.0.core.router.on_all_leaders(request).await?;
+        commands.sort_by_key(|command| command.recorded_at);
+        commands.truncate(count_max);
+        Ok(commands)
     }
 }

@@ -1,5 +1,6 @@
 //! Implements the parts of [`Service`](stead_api::Service) for a node. Each request goes to the node that can serve it.
 
+mod backups;
 mod calls;
 mod cluster;
 mod entities;
@@ -8,9 +9,3 @@ mod status;
 mod subscriptions;
 mod types;
 mod views;
-
-use stead_model::FormatLevel;
-
-fn needs_deletions_level(what: &str) -> String {
-    format!("{what} needs format level {}: upgrade all nodes", FormatLevel::DELETIONS.0)
-}

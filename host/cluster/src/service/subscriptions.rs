@@ -1,5 +1,7 @@
 //! Implements [`SubscriptionService`] for a node.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 use stead_api::{
     Acknowledgement, CallError, DeadLetter, DeployError, LeasedEvent, ProblemsBySubscription,
@@ -8,15 +10,42 @@ use stead_api::{
 use stead_model::{Address, EffectId, EntityType, SubscriptionChange, SubscriptionId};
 use stead_node::TypeChange;
 
-use crate::cluster::Cluster;
+use crate::{
+    cluster::Cluster,
+    requests::{subscription_problems::SubscriptionProblems, subscriptions::Subscriptions},
+};
+
+/// How long a node may take to report the problems of subscriptions.
+const PROBLEMS_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl SubscriptionService for Cluster {
     fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
-        Box::pin(self.0.core.router.subscriptions())
+        Box::pin(async move {
+            let mut statuses = self
+                .0
+                .core
+                .router
+                .on_all_leaders(|partitions| Subscriptions { partitions })
+                .await?;
+            statuses.sort_unstable_by(|a, b| {
+                (&a.subscription, a.partition).cmp(&(&b.subscription, b.partition))
+            });
+            Ok(statuses)
+        })
     }
 
     fn subscription_problems(&self) -> BoxFuture<'_, ProblemsBySubscription> {
-        Box::pin(self.0.core.subscription_problems())
+        Box::pin(async move {
+            let core = &self.0.core;
+            let mut sums = self.0.node.partitions().subscription_problems();
+            // Below the request's level, other nodes aren't asked.
+            let peers = core.status.liveness.alive_peers();
+            let reports = core.rpc().call_all(peers, &SubscriptionProblems, PROBLEMS_TIMEOUT).await;
+            for (key, problems) in reports.into_values().flatten() {
+                sums.entry(key).or_default().add(&problems);
+            }
+            sums
+        })
     }
 
     fn change_subscription(
@@ -50,7 +79,7 @@ impl SubscriptionService for Cluster {
         group: SubscriptionId,
         count_max: usize,
     ) -> BoxFuture<'_, Result<Vec<LeasedEvent>, CallError>> {
-        Box::pin(self.0.core.consumer_groups.lease(group, count_max))
+        Box::pin(self.0.core.router.lease_events(group, count_max))
     }
 
     fn acknowledge(
@@ -58,6 +87,6 @@ impl SubscriptionService for Cluster {
         group: SubscriptionId,
         acknowledgements: Vec<Acknowledgement>,
     ) -> BoxFuture<'_, Result<u64, CallError>> {
-        Box::pin(self.0.core.consumer_groups.acknowledge(group, acknowledgements))
+        Box::pin(self.0.core.router.acknowledge(group, acknowledgements))
     }
 }

@@ -7,8 +7,7 @@ use stead_api::{CallError, ComponentInfo, DeployError, DeployedType, TypeService
 use stead_model::{ComponentHash, EntityType, EventNames, FormatLevel, Manifest, TypeVersion};
 use stead_node::{TypeChange, run_blocking};
 
-use super::needs_deletions_level;
-use crate::cluster::Cluster;
+use crate::{cluster::Cluster, rpc::client::needs_level};
 
 impl TypeService for Cluster {
     fn types(&self) -> Arc<Vec<Arc<DeployedType>>> {
@@ -48,7 +47,10 @@ impl TypeService for Cluster {
             if !self.0.core.level.reaches(FormatLevel::DELETIONS).await
                 && manifest.reads_deletions()
             {
-                return Err(DeployError::Limit(needs_deletions_level("the event @deleted")));
+                return Err(DeployError::Limit(needs_level(
+                    "the event @deleted",
+                    FormatLevel::DELETIONS,
+                )));
             }
             let entity_type = manifest.entity_type.clone();
             self.change_type(TypeChange::Deploy { component, manifest: manifest.into() }).await?;

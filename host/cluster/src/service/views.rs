@@ -5,8 +5,7 @@ use stead_api::{LiveQuery, LiveRows, ViewError, ViewQuery, ViewService, ViewStat
 use stead_model::{Address, EntityType, FormatLevel, SequenceNumber, ViewName};
 use stead_views::ViewRules;
 
-use super::needs_deletions_level;
-use crate::{cluster::Cluster, metadata::view_changes::ViewChange};
+use crate::{cluster::Cluster, metadata::view_changes::ViewChange, rpc::client::needs_level};
 
 impl ViewService for Cluster {
     fn deploy_view(
@@ -19,7 +18,7 @@ impl ViewService for Cluster {
             if let Some(index) = sql.lines().position(reads_deletions)
                 && !self.0.core.level.reaches(FormatLevel::DELETIONS).await
             {
-                let reason = needs_deletions_level("the event @deleted");
+                let reason = needs_level("the event @deleted", FormatLevel::DELETIONS);
                 return Err(ViewError::Definition { line: index as u64 + 1, reason });
             }
             let rules = match self.0.core.level.reaches(FormatLevel::READERS).await {

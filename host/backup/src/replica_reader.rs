@@ -4,11 +4,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::{Mutex, MutexGuard};
 use stead_api::{BackupResponse, CallError, ReplicaRead};
-use stead_consensus::Consensus;
-use stead_journal::{StoreExport, encode_entry};
+use stead_journal::{Journal, StoreExport, encode_entry};
 use stead_model::{EntryId, PartitionCount, PartitionId};
-use stead_node::run_blocking;
-use tokio::time::Instant;
+use tokio::{task::spawn_blocking, time::Instant};
 
 /// The size of a response. Its last row or entry may exceed this.
 pub const READ_BYTES: usize = 1 << 20;
@@ -18,18 +16,21 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 type Exports = BTreeMap<u64, (Arc<StoreExport>, Instant)>;
 
+/// Reads a node's replicas.
 pub struct ReplicaReader {
-    consensus: Consensus,
+    journal: Journal,
     count: PartitionCount,
     /// The open exports by id, each with the time of its last use.
     exports: Mutex<Exports>,
 }
 
 impl ReplicaReader {
-    pub fn new(consensus: Consensus, count: PartitionCount) -> Self {
-        Self { consensus, count, exports: Mutex::default() }
+    /// Creates a reader without open exports.
+    pub fn new(journal: Journal, count: PartitionCount) -> Self {
+        Self { journal, count, exports: Mutex::default() }
     }
 
+    /// Reads entries of a partition's log, or a part of its store.
     pub async fn read(
         self: Arc<Self>,
         partition: PartitionId,
@@ -38,11 +39,10 @@ impl ReplicaReader {
         if partition > self.count.metadata() {
             return Err(unavailable("there is no such partition"));
         }
-        let read = run_blocking(move || match read {
+        let read = spawn_blocking(move || match read {
             ReplicaRead::Entries(after, through) => {
                 let entries = self
-                    .consensus
-                    .journal()
+                    .journal
                     .log(partition)
                     .committed_entries(after, through, READ_BYTES)
                     .map_err(unavailable)?;
@@ -58,7 +58,7 @@ impl ReplicaReader {
     }
 
     fn open_export(self: Arc<Self>, partition: PartitionId) -> Result<BackupResponse, CallError> {
-        let export = self.consensus.journal().reader(partition).export().map_err(unavailable)?;
+        let export = self.journal.reader(partition).export().map_err(unavailable)?;
         let (id, last, mut exports) = (rand::random(), export.last_applied(), self.exports());
         if last == EntryId::default() {
             return Err(unavailable("the partition is still being created"));
@@ -100,6 +100,6 @@ impl ReplicaReader {
     }
 }
 
-pub fn unavailable(reason: impl ToString) -> CallError {
+fn unavailable(reason: impl ToString) -> CallError {
     CallError::unavailable(reason.to_string())
 }

@@ -1,18 +1,29 @@
 //! Serves the requests of `stead backup` on the node that it calls.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use stead_api::{BackupRequest, BackupResponse, CallError, Cut, DeployError};
-use stead_model::{ComponentHash, FormatLevel};
+use stead_backup::{CutNodes, determine_cut};
+use stead_model::{ComponentHash, EntryId, FormatLevel, LogIndex, NodeId, PartitionId};
 use stead_node::{Clock, SandboxGuests, run_blocking};
 use tokio::time::{Instant, timeout};
 
-use super::{cut, replica_reader::unavailable};
 use crate::{
     core::Core,
-    rpc::messages::{Request, expect_response},
+    requests::{
+        begin_cut::BeginCut, commits::Commits, end_cut::EndCut, read_replica::ReadReplica,
+        retain_log::RetainLog,
+    },
+    rpc::client::RpcClient,
+    wire::Wire as _,
 };
 
+/// How long a node may take for a step of a cut.
+const CUT_TIMEOUT: Duration = Duration::from_secs(1);
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// `cluster` is the id of the cluster, or of a single node.
@@ -33,7 +44,7 @@ pub async fn serve(
             copied.retain(|partition, _| *partition <= count.metadata());
             let time = clock.now();
             let partitions =
-                cut::determine(core.rpc(), core.status.liveness.alive(), count, copied).await?;
+                determine_cut(core.rpc(), core.status.liveness.alive(), count, copied).await?;
             let metadata =
                 partitions.get(&count.metadata()).map(|(_, entry)| entry.index).unwrap_or_default();
             let components = timeout(READ_TIMEOUT, core.type_sync.components(metadata)).await;
@@ -44,11 +55,8 @@ pub async fn serve(
         }
         BackupRequest::Replica(node, partition, read) => {
             let (request, deadline) =
-                (Request::ReadReplica(partition, read), Instant::now() + READ_TIMEOUT);
-            core.rpc()
-                .call(node, request, deadline, expect_response!(ReplicaData))
-                .await
-                .map_err(unavailable)?
+                (ReadReplica(partition, read.into_wire()), Instant::now() + READ_TIMEOUT);
+            core.rpc().call(node, request, deadline).await.map_err(unavailable)?
         }
         BackupRequest::Component(hash) => match component(core, hash).await {
             Ok(Some(bytes)) => Ok(BackupResponse::Bytes(bytes.into())),
@@ -65,4 +73,41 @@ async fn component(
     core.type_sync.ensure_component(hash, None).await?;
     let catalog = Arc::clone(&core.catalog);
     run_blocking(move || catalog.component(hash)).await.map_err(DeployError::storage)?
+}
+
+fn unavailable(reason: impl ToString) -> CallError {
+    CallError::unavailable(reason.to_string())
+}
+
+type Nodes = BTreeSet<NodeId>;
+
+impl CutNodes for RpcClient {
+    async fn retain_log(
+        &self,
+        nodes: Nodes,
+        copied_through: BTreeMap<PartitionId, LogIndex>,
+    ) -> Nodes {
+        self.call_all(nodes, &RetainLog { copied_through }, CUT_TIMEOUT).await.into_keys().collect()
+    }
+
+    async fn pause(&self, nodes: Nodes, id: u64) -> Nodes {
+        confirming(self.call_all(nodes, &BeginCut { id }, CUT_TIMEOUT).await)
+    }
+
+    async fn resume(&self, nodes: Nodes, id: u64) -> Nodes {
+        confirming(self.call_all(nodes, &EndCut { id }, CUT_TIMEOUT).await)
+    }
+
+    async fn commits(&self, nodes: Nodes) -> BTreeMap<PartitionId, (NodeId, EntryId)> {
+        let replies = self.call_all(nodes, &Commits, CUT_TIMEOUT).await.into_iter();
+        replies
+            .flat_map(|(node, commits)| {
+                commits.into_iter().map(move |(partition, entry)| (partition, (node, entry)))
+            })
+            .collect()
+    }
+}
+
+fn confirming(replies: BTreeMap<NodeId, bool>) -> Nodes {
+    replies.into_iter().filter_map(|(node, confirms)| confirms.then_some(node)).collect()
 }
