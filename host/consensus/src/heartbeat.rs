@@ -12,7 +12,6 @@ use crate::{
     replica::Replica,
 };
 
-pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends a heartbeat to every live node, and to every member of any group.

@@ -11,6 +11,7 @@ mod consensus;
 mod error;
 mod events;
 mod group_status;
+mod membership_change;
 mod proposal;
 mod raft_transport;
 
@@ -55,7 +56,7 @@ pub use consensus::{DeferredProposal, ProposalHook, SimulationOptions};
 pub use error::{ConsensusError, MembershipError, ProposalError, QuorumRecoveryError};
 pub use events::ConsensusEvents;
 pub use group_status::GroupStatus;
-pub use membership::MembershipChange;
+pub use membership_change::MembershipChange;
 #[cfg(feature = "simulation")]
 pub use planted_bug::PlantedBug;
 pub use proposal::{Batch, Proposal};

@@ -9,8 +9,8 @@ use parking_lot::{Mutex, MutexGuard};
 use stead_model::{NodeId, PartitionId, Term};
 use tokio::{sync::watch, time::Instant};
 
-use crate::heartbeat::HEARTBEAT_INTERVAL;
-
+/// How often a node sends its heartbeats.
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a leader's heartbeats may omit a group, or be missing, before the leader counts as lost.
 const SUSPICION_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long a heartbeat is valid. The consensus thread sends heartbeats. If they are missing, that

@@ -7,23 +7,12 @@ use stead_model::NodeId;
 use tokio::time::Instant;
 
 use crate::{
-    MembershipError, raft::ids::Membership, read_index::quorum_confirms_term, replica::Replica,
+    MembershipChange, MembershipError, raft::ids::Membership, read_index::quorum_confirms_term,
+    replica::Replica,
 };
 
 /// How long a joint membership change may be in progress before the leader completes it.
 const JOINT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A change of a group's membership. Only the group's leader can make it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MembershipChange {
-    /// Adds a member without a vote. It receives the log, and a snapshot if necessary.
-    AddLearner(NodeId),
-    /// Replaces the voters. All new voters must be members. Old voters that are not among them
-    /// leave the group.
-    SetVoters(BTreeSet<NodeId>),
-    /// Removes a member without a vote.
-    RemoveLearner(NodeId),
-}
 
 /// Changes a group's membership. The change is committed when this function returns.
 pub(crate) async fn change(

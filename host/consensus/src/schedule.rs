@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use stead_model::PartitionId;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use crate::{group_check::GroupTimers, heartbeat::HEARTBEAT_INTERVAL};
+use crate::{group_check::GroupTimers, liveness::HEARTBEAT_INTERVAL};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(40);
 /// The delay of the heartbeat after an election. Further groups may elect this node meanwhile.

@@ -39,3 +39,8 @@ impl Refusal {
         wasmtime::Error::new(Self(text.into()))
     }
 }
+
+/// Whether the operating system refused something, such as memory or address space.
+pub(crate) fn is_system_error(error: &wasmtime::Error) -> bool {
+    error.chain().any(|cause| cause.is::<std::io::Error>() || cause.is::<rustix::io::Errno>())
+}

@@ -37,11 +37,11 @@ mod store_data;
 mod trap;
 mod wasi;
 
-pub use compile::{Compiler, compile_worker_main};
+pub use compile::compile_worker_main;
 pub use component::LoadedComponent;
 pub use engine::{HOST_STACK_BYTES, worker_stack_bytes};
 pub use fault::SandboxFault;
 pub use instance::{Entity, Instance};
 pub use load_error::LoadError;
-pub use options::{Clock, LoadLimits, Randomness, SandboxOptions};
+pub use options::{Clock, Compiler, LoadLimits, Randomness, SandboxOptions};
 pub use sandbox::{Sandbox, SandboxError};

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use wasmtime::{Error, ResourceLimiter, Result};
 
-use crate::{fault::SandboxFault, memory_budget::MemoryBudget, trap::is_system_error};
+use crate::{
+    fault::{SandboxFault, is_system_error},
+    memory_budget::MemoryBudget,
+};
 
 /// The maximum number of elements in all tables of an instance. Each takes a word of host memory.
 const TABLE_ELEMENTS_MAX: usize = 1 << 20;

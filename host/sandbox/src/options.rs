@@ -1,10 +1,8 @@
 //! The options of a sandbox.
 
-use std::{path::PathBuf, sync::Arc, time::SystemTime};
+use std::{fmt, path::PathBuf, process::Command, sync::Arc, time::SystemTime};
 
 use stead_model::{GuestLimits, TimestampMs};
-
-use crate::compile::Compiler;
 
 /// Returns the time for guests.
 pub type Clock = Arc<dyn Fn() -> TimestampMs + Send + Sync>;
@@ -53,6 +51,27 @@ impl SandboxOptions {
             clock: Arc::new(system_time),
             randomness: Arc::new(system_randomness),
         }
+    }
+}
+
+/// Where components are compiled.
+#[derive(Clone, Default)]
+pub enum Compiler {
+    /// On a thread of this process, for tests and tools. The memory is unlimited, and a compilation
+    /// continues after its timeout.
+    #[default]
+    InProcess,
+    /// In a child process. The command must start a program that calls [`crate::compile_worker_main`]
+    /// and nothing else.
+    Child(Arc<dyn Fn() -> Command + Send + Sync>),
+}
+
+impl fmt::Debug for Compiler {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::InProcess => "InProcess",
+            Self::Child(_) => "Child",
+        })
     }
 }
 

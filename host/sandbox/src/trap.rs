@@ -3,7 +3,7 @@
 use wasmtime::{Error, Trap, WasmBacktrace};
 
 use crate::{
-    fault::{Refusal, SandboxFault},
+    fault::{Refusal, SandboxFault, is_system_error},
     log_lines::{escape_control_chars, truncate},
     store_data::StoreData,
 };
@@ -48,11 +48,6 @@ pub(crate) fn fault(error: &Error, data: &StoreData) -> SandboxFault {
         (true, Some(functions)) => format!("{cause}, in {functions}"),
         (true, None) => cause,
     }))
-}
-
-/// Whether the operating system refused something, such as memory or address space.
-pub(crate) fn is_system_error(error: &Error) -> bool {
-    error.chain().any(|cause| cause.is::<std::io::Error>() || cause.is::<rustix::io::Errno>())
 }
 
 /// The innermost functions, if the component still has their names. This helps with languages that

@@ -15,33 +15,16 @@ mod isolation;
 mod memory_monitor;
 mod worker;
 
-use std::{fmt, process::Command, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 pub use worker::compile_worker_main;
 
 use self::compile_lock::CompileLock;
-use crate::{engine::EngineSettings, load_error::LoadError, options::LoadLimits};
-
-/// Where components are compiled.
-#[derive(Clone, Default)]
-pub enum Compiler {
-    /// On a thread of this process, for tests and tools. The memory is unlimited, and a compilation
-    /// continues after its timeout.
-    #[default]
-    InProcess,
-    /// In a child process. The command must start a program that calls [`compile_worker_main`] and
-    /// nothing else.
-    Child(Arc<dyn Fn() -> Command + Send + Sync>),
-}
-
-impl fmt::Debug for Compiler {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::InProcess => "InProcess",
-            Self::Child(_) => "Child",
-        })
-    }
-}
+use crate::{
+    engine::EngineSettings,
+    load_error::LoadError,
+    options::{Compiler, LoadLimits},
+};
 
 /// Compiles one component at a time, within the limits.
 pub(crate) struct LimitedCompiler {
