@@ -3,14 +3,11 @@
 //! Appends carry the commit index too. So a heartbeat is needed only after the last append. The
 //! heartbeat is repeated, because it can be lost.
 
-use std::time::Duration;
-
-use stead_model::LogIndex;
+use stead_model::{Backoff, LogIndex};
 use tokio::time::Instant;
 
-/// The delay before the first repetition. It doubles with each repetition, up to the maximum.
-const REPEAT_DELAY: Duration = Duration::from_millis(500);
-const REPEAT_DELAY_MAX: Duration = Duration::from_secs(30);
+/// The delays between the repetitions.
+const REPEAT_DELAYS: Backoff = Backoff::from_millis(500, 30_000);
 
 /// The commit broadcast of one leader.
 #[derive(Debug, Default)]
@@ -19,7 +16,7 @@ pub(crate) struct CommitBroadcast {
     last_seen: LogIndex,
     last_sent: LogIndex,
     next_repeat: Option<Instant>,
-    repeat_delay: Duration,
+    repeats: u32,
 }
 
 impl CommitBroadcast {
@@ -43,16 +40,17 @@ impl CommitBroadcast {
         if !is_new && self.next_repeat.is_some_and(|next| now < next) {
             return false;
         }
-        self.repeat_delay =
-            if is_new { REPEAT_DELAY } else { (self.repeat_delay * 2).min(REPEAT_DELAY_MAX) };
+        self.repeats = if is_new { 0 } else { self.repeats.saturating_add(1) };
         self.last_sent = committed;
-        self.next_repeat = Some(now + self.repeat_delay);
+        self.next_repeat = Some(now + REPEAT_DELAYS.delay(self.repeats));
         true
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

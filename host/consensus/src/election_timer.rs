@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use stead_model::{NodeId, PartitionId, Term};
+use stead_model::{Backoff, NodeId, PartitionId, Term};
 use tokio::time::Instant;
 
 use crate::{liveness::Liveness, replica_state::ReplicaState};
@@ -14,8 +14,7 @@ use crate::{liveness::Liveness, replica_state::ReplicaState};
 const CANDIDATE_DELAY: Duration = Duration::from_millis(80);
 /// The delay before a replica's second election. It doubles with each election, up to the maximum.
 /// It starts small because the voters may learn of the leader's death only a moment later.
-const RETRY_DELAY: Duration = Duration::from_millis(60);
-const RETRY_DOUBLINGS_MAX: u32 = 4;
+const RETRY_DELAYS: Backoff = Backoff::from_millis(60, 960);
 /// How long a replica waits for the candidate that has its vote, or for its own election after a
 /// leadership transfer. Another election before that would only interrupt the first one.
 const VOTE_TIMEOUT: Duration = Duration::from_millis(200);
@@ -69,7 +68,7 @@ impl ElectionTimer {
         if now < *self.due.get_or_insert(now + first_delay) || waits_for_candidate {
             return false;
         }
-        let retry_delay = RETRY_DELAY * (1 << self.elections.min(RETRY_DOUBLINGS_MAX));
+        let retry_delay = RETRY_DELAYS.delay(self.elections);
         self.elections = self.elections.saturating_add(1);
         // Jitter keeps candidates from colliding again and again.
         let jitter = mix(state.node.get() as u64 ^ u64::from(self.elections));

@@ -12,6 +12,7 @@ use openraft::{
     raft::SnapshotResponse,
 };
 use stead_journal::StoreExport;
+use stead_model::Backoff;
 use tokio::time::Instant;
 
 use super::throttle::TransferPermit;
@@ -33,7 +34,7 @@ pub const SNAPSHOT_CHUNK_BYTES: u64 = 512 << 10;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the sender retries without a response before it gives up the transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(120);
-const RETRY_DELAY_MS: std::ops::RangeInclusive<u64> = 50..=1_000;
+const RETRY_DELAYS: Backoff = Backoff::from_millis(100, 1_000);
 
 type SendError = StreamingError<TypeConfig>;
 
@@ -186,9 +187,8 @@ impl Retries {
         if since.elapsed() >= TRANSFER_TIMEOUT {
             return Err(call_failed(error));
         }
+        tokio::time::sleep(RETRY_DELAYS.delay(self.count)).await;
         self.count += 1;
-        let delay = (RETRY_DELAY_MS.start() << self.count.min(10)).min(*RETRY_DELAY_MS.end());
-        tokio::time::sleep(Duration::from_millis(delay)).await;
         Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use stead_model::Backoff;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
@@ -11,7 +12,7 @@ use super::{
 };
 use crate::{
     Channel, DisconnectKind, DisconnectReason, PeerEvent,
-    backoff::Backoff,
+    backoff::jittered_delay,
     frame::Frame,
     frame_stream::{FrameReader, FrameWriter},
     handshake::{ClientConnection, connect},
@@ -94,7 +95,7 @@ impl ChannelTask<'_> {
                 continue;
             }
             tokio::select! {
-                () = sleep(backoff.next_delay()) => {}
+                () = sleep(jittered_delay(&mut backoff)) => {}
                 _ = self.channel.next_signal() => backoff.reset(),
                 () = self.shared.stopping.cancelled() => return,
             }
