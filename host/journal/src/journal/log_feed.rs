@@ -3,10 +3,10 @@
 //! The store applies entries in batches, and not at all during a checkpoint. A reader that has read all older events doesn't
 //! wait for the store, and doesn't force it to apply small batches.
 
-use stead_model::{Entry, FeedPosition, Item, Lifecycle};
+use stead_model::{Entry, Event, FeedPosition, Item, Lifecycle};
 
 use super::PartitionLog;
-use crate::store::{CausingCommand, FeedEvent, FeedFilter, FeedLimits, FeedPage, StoredEvent};
+use crate::store::{CausingCommand, FeedFilter, FeedLimits, FeedPage, PageBuilder, StoredEvent};
 
 /// Limits the total size of the entries that one read searches. A reader that is further behind reads the store.
 const SEARCHED_BYTES_MAX: usize = 1 << 20;
@@ -59,38 +59,32 @@ fn read<'a>(
     filter: &FeedFilter,
     limits: FeedLimits,
 ) -> FeedPage {
-    let (mut page, mut bytes) = (FeedPage { position: after, ..FeedPage::default() }, 0);
+    let mut builder = PageBuilder::new(after, limits);
     for entry in entries {
         let mut position = FeedPosition { entry: entry.id(), number: 0 };
         for (outcome, is_marked) in Item::outcomes(&entry.items) {
-            let is_selected = filter.accepts(outcome.address.entity_type.as_str());
-            for (sequence, event) in outcome.feed_events(is_marked) {
-                position.number += 1;
-                if !is_selected || position <= after {
-                    continue;
-                }
-                bytes += event.name.len() + event.body.len();
-                if limits.is_exceeded(page.events.len() + 1, bytes) {
-                    return page;
-                }
+            let events = u32::try_from(outcome.events.len()).unwrap_or(u32::MAX);
+            let slots = position.pass_outcome(outcome.first_sequence, events, is_marked);
+            if !filter.accepts(outcome.address.entity_type.as_str()) {
+                continue;
+            }
+            for (nth, slot) in slots.enumerate().filter(|(_, slot)| slot.position > after) {
+                let Event { name, body } =
+                    outcome.events.get(nth).cloned().unwrap_or_else(Event::deletion);
                 let (request_id, cause) = (outcome.request_id.clone(), outcome.cause.clone());
-                let event = StoredEvent {
-                    sequence,
-                    at: entry.appended_at,
-                    version: outcome.version,
-                    name: event.name.clone(),
-                    body: event.body.clone(),
-                    cause: Some(CausingCommand { request_id, cause }),
-                };
-                page.events.push(FeedEvent { position, address: outcome.address.clone(), event });
-                page.position = position;
+                let cause = Some(CausingCommand { request_id, cause });
+                let (at, version) = (entry.appended_at, outcome.version);
+                let event = StoredEvent { sequence: slot.sequence, at, version, name, body, cause };
+                if !builder.add(slot.position, &outcome.address, event) {
+                    return builder.page;
+                }
             }
         }
         // As in the store, a page ends only at an entry that has outcomes or begins a term.
-        if Item::outcomes(&entry.items).next().is_some() || entry.term != page.position.entry.term {
-            // A caller's position may be past the last event of its entry.
-            page.position = position.max(after);
+        let begins_term = entry.term != builder.page.position.entry.term;
+        if begins_term || Item::outcomes(&entry.items).next().is_some() {
+            builder.end_entry(position);
         }
     }
-    FeedPage { is_last: true, ..page }
+    FeedPage { is_last: true, ..builder.page }
 }

@@ -3,10 +3,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use stead_model::PartitionId;
+use stead_model::{LogIndex, PartitionId};
 
-use super::queue::CommitIndexes;
 use crate::format::{record, segment::LastEntries};
+
+/// The commit index of each partition.
+pub(super) type CommitIndexes = BTreeMap<PartitionId, LogIndex>;
 
 #[derive(Default)]
 pub(super) struct CarriedState {

@@ -4,7 +4,16 @@ use std::{collections::VecDeque, ops::Range};
 
 use stead_model::LogIndex;
 
-use super::GroupLocation;
+/// The location of a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct GroupLocation {
+    /// The segment's first record, which identifies it.
+    pub(crate) segment: u64,
+    /// The group's offset in the segment.
+    pub(crate) offset: u64,
+    /// The group's first record.
+    pub(crate) record: u64,
+}
 
 /// Consecutive entries of a partition in one group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

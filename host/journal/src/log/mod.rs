@@ -37,10 +37,10 @@ use std::{
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
 pub(crate) use compaction::remove_interrupted_compaction;
-pub(crate) use extents::{Extent, Extents};
+pub(crate) use extents::{Extent, Extents, GroupLocation};
 pub(crate) use queue::FullSegment;
 pub use queue::WriteCallback;
-pub(crate) use segment_reader::{GroupLocation, SegmentReader, SegmentScan};
+pub(crate) use segment_reader::{SegmentReader, SegmentScan};
 pub(crate) use segment_writer::{SegmentWriter, directory, first_record_of, path_of};
 use stead_model::{EffectId, Entry, EntryId, Item, LogIndex, PartitionId};
 pub(crate) use tail::Tail;

@@ -11,7 +11,11 @@ use std::{
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use stead_model::{EntryId, LogIndex, PartitionId};
 
-use super::{Tail, carried_state::commits_record, lock};
+use super::{
+    Tail,
+    carried_state::{CommitIndexes, commits_record},
+    lock,
+};
 use crate::{
     JournalError,
     disk_space::DiskSpace,
@@ -95,9 +99,6 @@ pub(crate) struct FullSegment {
     /// Whether the segment has only what failed partitions need.
     pub(crate) is_compacted: bool,
 }
-
-/// The commit index of each partition.
-pub(super) type CommitIndexes = BTreeMap<PartitionId, LogIndex>;
 
 #[derive(Default)]
 pub(super) struct Queue {

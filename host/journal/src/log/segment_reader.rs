@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stead_model::{Entry, PartitionId};
 
-use super::Extent;
+use super::{Extent, GroupLocation};
 use crate::{
     JournalError,
     disk::{Disk, DiskFile, SECTOR_BYTES},
@@ -35,17 +35,6 @@ pub(crate) struct SegmentScan {
     /// Whether the last group is a marker: an empty group, which proves that the groups before it
     /// are durable.
     pub(crate) ends_with_marker: bool,
-}
-
-/// The location of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct GroupLocation {
-    /// The segment's first record, which identifies it.
-    pub(crate) segment: u64,
-    /// The group's offset in the segment.
-    pub(crate) offset: u64,
-    /// The group's first record.
-    pub(crate) record: u64,
 }
 
 pub(crate) struct SegmentReader {

@@ -1,22 +1,20 @@
 //! Applies entries to a store. Deterministic: the result depends only on the entries and the rows,
 //! so that replicas stay equal.
 
-use std::collections::{BTreeMap, HashMap};
-
-use redb::{ReadableTable, Table, WriteTransaction};
+use redb::ReadableTable;
 use stead_model::{
-    Address, EffectId, Entry, EventQueueId, Item, Lifecycle, LogIndex, OutcomeItem, RequestId,
-    SequenceNumber, SnapshotItem, TimestampMs,
+    EffectId, Entry, Item, Lifecycle, LogIndex, OutcomeItem, RequestId, SnapshotItem, TimestampMs,
 };
 
 use super::{
     AppliedMembership, StoreError,
     outcomes::{self, CHECKS_PER_DELETION},
-    tables::{self, EffectKey, TraceKey},
+    tables,
+    transaction::{ApplyTransaction, CachedEntity},
 };
 use crate::format::{
-    Bytes, Extension, Kind, seal,
-    store::{EntityRow, EventRow, PurgeRow, SnapshotRow, StateRow},
+    Bytes, Kind, seal,
+    store::{EventRow, PurgeRow, SnapshotRow},
     unseal,
 };
 
@@ -27,101 +25,7 @@ const CHECKS_PER_ITEM: u64 = 4;
 /// How many dropped events are deleted for each item of an entry, at most.
 const PURGED_EVENTS_PER_ITEM: u64 = 64;
 
-/// An entity's row and its last sequence number.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct CachedEntity {
-    pub(super) row: EntityRow,
-    pub(super) last: u64,
-}
-
-/// What the items of one log entry have requested for event queues.
-#[derive(Default)]
-pub(super) struct QueueChanges {
-    /// The queues with a new dead letter, and the letter's id.
-    pub(super) to_block: BTreeMap<EventQueueId, EffectId>,
-    /// The queues whose next parked events are due.
-    pub(super) to_requeue: Vec<EventQueueId>,
-}
-
-/// The open tables of one transaction.
-pub(super) struct ApplyTransaction<'t> {
-    transaction: &'t WriteTransaction,
-    pub(super) state: StateRow,
-    cached_entities: &'t mut HashMap<Address, CachedEntity>,
-    state_table: Table<'t, (), &'static [u8]>,
-    entities: Table<'t, &'static [u8], &'static [u8]>,
-    pub(super) events: Table<'t, (u64, u64), &'static [u8]>,
-    snapshots: Table<'t, (u64, u64), &'static [u8]>,
-    pub(super) caller_replies: Table<'t, (u64, &'static str), &'static [u8]>,
-    pub(super) generated_replies: Table<'t, (u128, u64), &'static [u8]>,
-    pub(super) expiry: Table<'t, (u64, u64, &'static str), ()>,
-    purges: Table<'t, u64, &'static [u8]>,
-    pub(super) effects: Table<'t, EffectKey, &'static [u8]>,
-    pub(super) dead_letters: Table<'t, EffectKey, &'static [u8]>,
-    pub(super) message_replies: Table<'t, (u32, EffectKey), &'static [u8]>,
-    pub(super) completed_streams: Table<'t, u32, &'static [u8]>,
-    pub(super) outcomes: Table<'t, u64, &'static [u8]>,
-    pub(super) traces: Table<'t, TraceKey, ()>,
-    pub(super) timers: Table<'t, (u64, &'static str), &'static [u8]>,
-    pub(super) due_timers: Table<'t, (u64, u64, &'static str), ()>,
-    pub(super) subscriptions: Table<'t, &'static str, &'static [u8]>,
-    pub(super) blocked_queues: Table<'t, &'static [u8], &'static [u8]>,
-    pub(super) parked_events: Table<'t, &'static [u8], &'static [u8]>,
-    pub(super) queue_changes: QueueChanges,
-    /// The approximate number of written bytes.
-    pub(super) bytes: u64,
-    /// The membership, if an entry of this transaction changed it.
-    membership: Option<AppliedMembership>,
-}
-
-impl<'t> ApplyTransaction<'t> {
-    pub(super) fn open(
-        transaction: &'t WriteTransaction,
-        state: StateRow,
-        cached_entities: &'t mut HashMap<Address, CachedEntity>,
-    ) -> Result<Self, StoreError> {
-        Ok(Self {
-            transaction,
-            state,
-            cached_entities,
-            state_table: transaction.open_table(tables::STATE)?,
-            entities: transaction.open_table(tables::ENTITIES)?,
-            events: transaction.open_table(tables::EVENTS)?,
-            snapshots: transaction.open_table(tables::SNAPSHOTS)?,
-            caller_replies: transaction.open_table(tables::CALLER_REPLIES)?,
-            generated_replies: transaction.open_table(tables::GENERATED_REPLIES)?,
-            expiry: transaction.open_table(tables::EXPIRY)?,
-            purges: transaction.open_table(tables::PURGES)?,
-            effects: transaction.open_table(tables::EFFECTS)?,
-            dead_letters: transaction.open_table(tables::DEAD_LETTERS)?,
-            message_replies: transaction.open_table(tables::MESSAGE_REPLIES)?,
-            completed_streams: transaction.open_table(tables::COMPLETED_STREAMS)?,
-            outcomes: transaction.open_table(tables::OUTCOMES)?,
-            traces: transaction.open_table(tables::TRACES)?,
-            timers: transaction.open_table(tables::TIMERS)?,
-            due_timers: transaction.open_table(tables::DUE_TIMERS)?,
-            subscriptions: transaction.open_table(tables::SUBSCRIPTIONS)?,
-            blocked_queues: transaction.open_table(tables::BLOCKED_QUEUES)?,
-            parked_events: transaction.open_table(tables::PARKED_EVENTS)?,
-            queue_changes: QueueChanges::default(),
-            bytes: 0,
-            membership: None,
-        })
-    }
-
-    /// Writes the state row and a changed membership. Returns both, and the approximate number of
-    /// bytes that the transaction writes.
-    pub(super) fn finish(
-        mut self,
-    ) -> Result<(StateRow, u64, Option<AppliedMembership>), StoreError> {
-        let row = seal(Kind::StoreState, &[], &self.state);
-        self.state_table.insert((), row.as_slice())?;
-        if let Some(membership) = &self.membership {
-            membership.write(self.transaction)?;
-        }
-        Ok((self.state, self.bytes, self.membership))
-    }
-
+impl ApplyTransaction<'_> {
     pub(super) fn apply(&mut self, entry: &Entry) -> Result<(), StoreError> {
         let index = entry.index;
         if index.get() <= self.state.index {
@@ -194,6 +98,7 @@ impl<'t> ApplyTransaction<'t> {
                 }
             }
         }
+        assert!(effects <= EffectId::FIRST_REQUEUED, "new and requeued effects have distinct ids");
         self.change_queues(entry_id, requeued)?;
         self.record_outcomes(entry, outcomes)?;
         self.delete_expired_replies(entry.appended_at, entry.items.len())?;
@@ -201,63 +106,6 @@ impl<'t> ApplyTransaction<'t> {
         self.delete_old_outcomes(entry.appended_at, entry.items.len() as u64 * CHECKS_PER_ITEM)?;
         self.state.index = index.get();
         self.state.term = entry.term.get();
-        Ok(())
-    }
-
-    pub(super) fn load_entity(
-        &mut self,
-        address: &Address,
-    ) -> Result<Option<CachedEntity>, StoreError> {
-        if let Some(entity) = self.cached_entities.get(address) {
-            return Ok(Some(*entity));
-        }
-        let key = tables::entity_key(address);
-        let Some(row) = self.entities.get(key.as_slice())? else { return Ok(None) };
-        let row: EntityRow = unseal(Kind::Entity, &key, row.value()).map_err(|error| {
-            StoreError::Decode { table: "entities", key: address.to_string(), error }
-        })?;
-        let last = last_sequence(&self.events, &row)?;
-        let entity = CachedEntity { row, last };
-        self.cached_entities.insert(address.clone(), entity);
-        Ok(Some(entity))
-    }
-
-    /// Loads an entity, or creates a row that listings omit.
-    pub(super) fn load_or_add_entity(
-        &mut self,
-        address: &Address,
-    ) -> Result<CachedEntity, StoreError> {
-        if let Some(entity) = self.load_entity(address)? {
-            return Ok(entity);
-        }
-        let mut entity = self.new_entity();
-        entity.row.deletions.0.is_absent = true;
-        self.put_entity(address, entity)?;
-        Ok(entity)
-    }
-
-    fn new_entity(&mut self) -> CachedEntity {
-        let row = EntityRow {
-            ordinal: self.state.next_ordinal,
-            last_sequence: 0,
-            deleted_through: 0,
-            first_stored: 1,
-            deletions: Extension::default(),
-        };
-        self.state.next_ordinal += 1;
-        CachedEntity { row, last: 0 }
-    }
-
-    pub(super) fn put_entity(
-        &mut self,
-        address: &Address,
-        entity: CachedEntity,
-    ) -> Result<(), StoreError> {
-        let key = tables::entity_key(address);
-        let row = EntityRow { last_sequence: entity.last, ..entity.row };
-        let sealed = seal(Kind::Entity, &key, &row);
-        self.entities.insert(key.as_slice(), sealed.as_slice())?;
-        self.cached_entities.insert(address.clone(), CachedEntity { row, last: entity.last });
         Ok(())
     }
 
@@ -388,10 +236,8 @@ impl<'t> ApplyTransaction<'t> {
                 None => return Ok(()),
             };
             let (number, sealed) = first;
-            let mut row: PurgeRow =
-                unseal(Kind::Purge, &number.to_be_bytes(), &sealed).map_err(|error| {
-                    StoreError::Decode { table: "purges", key: number.to_string(), error }
-                })?;
+            let mut row: PurgeRow = unseal(Kind::Purge, &number.to_be_bytes(), &sealed)
+                .map_err(StoreError::decode("purges", number))?;
             while left > 0 && row.from <= row.through {
                 self.events.remove((row.ordinal, row.from))?;
                 self.state.due_checks += CHECKS_PER_DELETION;
@@ -407,18 +253,4 @@ impl<'t> ApplyTransaction<'t> {
         }
         Ok(())
     }
-}
-
-/// An entity's last sequence number: that of its last stored event, or the number in its row if
-/// that is higher, because events were dropped.
-pub(super) fn last_sequence(
-    events: &impl ReadableTable<(u64, u64), &'static [u8]>,
-    row: &EntityRow,
-) -> Result<u64, StoreError> {
-    let mut range = events.range((row.ordinal, 0)..=(row.ordinal, u64::MAX))?;
-    let last = match range.next_back() {
-        Some(found) => found?.0.value().1,
-        None => 0,
-    };
-    Ok(SequenceNumber(last.max(row.last_sequence)).get())
 }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     disk::DiskFile,
-    format::{Kind, seal, store::StateRow, unseal},
+    format::{Kind, seal, store::StateRow},
 };
 
 /// An open redb database and its file.
@@ -101,8 +101,7 @@ impl Store {
             reason: reason.into(),
         };
         let row = table.get(())?.ok_or_else(|| corrupted("the row is missing"))?;
-        let error = |error| StoreError::Decode { table: "state", key: "()".into(), error };
-        let state: StateRow = unseal(Kind::StoreState, &[], row.value()).map_err(error)?;
+        let state = super::decode_state(row.value())?;
         let is_own = u128::from(state.node) == self.identity.node
             && state.partition == self.partition.get()
             && state.partitions == self.identity.partitions.get();

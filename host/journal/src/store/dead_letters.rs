@@ -7,10 +7,10 @@ use stead_model::{
 
 use super::{
     StoreError,
-    apply::ApplyTransaction,
     deletions::is_deleted_after,
     effects::{self, StoredEffect},
     tables,
+    transaction::ApplyTransaction,
 };
 use crate::format::{Bytes, Kind, seal, store::DeadLetterRow, unseal};
 
@@ -131,9 +131,8 @@ pub(super) fn get(
 
 fn decode(id: EffectId, sealed: &[u8]) -> Result<StoredDeadLetter, StoreError> {
     let key = tables::effect_key_bytes(tables::effect_key(id));
-    let row: DeadLetterRow<'_> = unseal(Kind::DeadLetter, &key, sealed).map_err(|error| {
-        StoreError::Decode { table: "dead-letters", key: id.to_string(), error }
-    })?;
+    let row: DeadLetterRow<'_> =
+        unseal(Kind::DeadLetter, &key, sealed).map_err(StoreError::decode("dead-letters", id))?;
     Ok(StoredDeadLetter {
         message: effects::decode(id, row.effect.0)?,
         at: TimestampMs(row.at),

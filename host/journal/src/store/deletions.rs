@@ -4,7 +4,7 @@ use stead_model::{EffectId, Lifecycle, LogIndex, OutcomeItem};
 
 use super::{
     StoreError,
-    apply::{ApplyTransaction, CachedEntity},
+    transaction::{ApplyTransaction, CachedEntity},
 };
 use crate::format::store::EntityRow;
 

@@ -8,7 +8,7 @@ use stead_model::{
     TimestampMs, TraceContext,
 };
 
-use super::{StoreError, apply::ApplyTransaction, tables};
+use super::{StoreError, tables, transaction::ApplyTransaction};
 use crate::format::{Bytes, DecodeError, Kind, seal, store::EffectRow, unseal};
 
 /// An effect that isn't completed.

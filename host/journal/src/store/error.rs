@@ -1,6 +1,6 @@
 //! Why an operation on a store failed.
 
-use std::{any::Any, io::ErrorKind};
+use std::{any::Any, fmt::Display, io::ErrorKind};
 
 use stead_model::{LogIndex, PartitionId};
 
@@ -33,6 +33,11 @@ impl<E: Into<redb::Error>> From<E> for StoreError {
 }
 
 impl StoreError {
+    /// Converts the error of a row that can't be decoded. The key is formatted only on an error.
+    pub(super) fn decode(table: &'static str, key: impl Display) -> impl Fn(DecodeError) -> Self {
+        move |error| Self::Decode { table, key: key.to_string(), error }
+    }
+
     /// Converts the error for callers of the journal. `file` is the store's path.
     pub(super) fn into_journal_error(self, partition: PartitionId, file: &str) -> JournalError {
         use redb::Error;

@@ -6,12 +6,10 @@ use parking_lot::Mutex;
 use redb::{ReadTransaction, ReadableDatabase};
 use stead_model::{EntryId, PartitionId};
 
-use super::{
-    AppliedMembership, OpenDatabase, Store, StoreError, last_applied, lock, transfer_rows,
-};
+use super::{AppliedMembership, OpenDatabase, Store, StoreError, last_applied, transfer_rows};
 use crate::{
     JournalError,
-    format::{Bytes, Kind, seal, store::StateRow, unseal},
+    format::{Bytes, Kind, seal, store::StateRow},
     store::reader::StoreReader,
 };
 
@@ -102,7 +100,7 @@ impl StoreExport {
     /// # Errors
     /// If the store is corrupted or has failed, or if chunks are requested out of order.
     pub fn chunk(&self, nth: u64, bytes_max: usize) -> Result<Option<Vec<u8>>, JournalError> {
-        let mut cursor = lock(&self.cursor);
+        let mut cursor = self.cursor.lock();
         if cursor.chunks == nth.saturating_add(1) {
             return Ok(cursor.last.clone());
         }
@@ -143,10 +141,7 @@ impl StoreExport {
             }
             for (table, _, value) in &mut found {
                 if *table == transfer_rows::STATE {
-                    let error =
-                        |error| StoreError::Decode { table: "state", key: "()".into(), error };
-                    let state: StateRow = unseal(Kind::StoreState, &[], value).map_err(error)?;
-                    let state = StateRow { node: 0.into(), ..state };
+                    let state = StateRow { node: 0.into(), ..super::decode_state(value)? };
                     *value = seal(Kind::StoreState, &[], &state);
                 }
             }

@@ -1,20 +1,18 @@
-//! The feed: the partition's committed events in the order of the log, over all entities. A marked deletion
-//! follows the events of its outcome, and takes a position like an event.
+//! The feed: the partition's committed events in the order of the log, over all entities.
+//! [`FeedPosition::pass_outcome`] gives them their positions.
 
 use std::collections::{BTreeSet, HashMap, hash_map::Entry};
 
 use redb::{ReadOnlyTable, ReadTransaction};
 use stead_model::{
-    Address, EntityType, EntryId, Event, FeedPosition, LogIndex, SequenceNumber, Term, TimestampMs,
-    TypeVersion,
+    Address, EntityType, EntryId, Event, FeedPosition, FeedSlot, LogIndex, SequenceNumber, Term,
+    TimestampMs, TypeVersion,
 };
 
 use super::{
-    CausingCommand, StoreError, outcomes,
-    reader::{self, StoredEvent},
-    tables,
+    StoreError, StoredEvent, decode_state, entities, events, last_applied, outcomes, tables,
 };
-use crate::format::{Kind, store::StateRow, unseal};
+use crate::format::store::{DeletionMark, OutcomeRow};
 
 /// How much of a feed is read at once. At least one event is returned if there is one in the searched entries.
 #[derive(Debug, Clone, Copy)]
@@ -32,11 +30,6 @@ impl FeedLimits {
     #[must_use]
     pub fn new(events: usize, bytes: usize) -> Self {
         Self { events, bytes, entries: 10_000 }
-    }
-
-    /// Whether a page with this number and size of events is too large. A single event may exceed `bytes`.
-    pub(crate) fn is_exceeded(self, events: usize, bytes: usize) -> bool {
-        events > self.events || (bytes > self.bytes && events > 1)
     }
 }
 
@@ -75,6 +68,42 @@ pub struct FeedPage {
     pub is_last: bool,
 }
 
+/// Collects a page within its limits, from the store or from log entries.
+pub(crate) struct PageBuilder {
+    pub(crate) page: FeedPage,
+    limits: FeedLimits,
+    bytes: usize,
+}
+
+impl PageBuilder {
+    pub(crate) fn new(after: FeedPosition, limits: FeedLimits) -> Self {
+        Self { page: FeedPage { position: after, ..FeedPage::default() }, limits, bytes: 0 }
+    }
+
+    /// Adds an event, or returns false if the page is full. A single event may exceed the limit on bytes.
+    pub(crate) fn add(
+        &mut self,
+        position: FeedPosition,
+        address: &Address,
+        event: StoredEvent,
+    ) -> bool {
+        assert!(position > self.page.position, "a feed's positions grow");
+        self.bytes += event.name.len() + event.body.len();
+        let count = self.page.events.len();
+        if count >= self.limits.events || (self.bytes > self.limits.bytes && count > 0) {
+            return false;
+        }
+        self.page.position = position;
+        self.page.events.push(FeedEvent { position, address: address.clone(), event });
+        true
+    }
+
+    /// Records that an entry was read to its end. A caller's position may be past that end.
+    pub(crate) fn end_entry(&mut self, end: FeedPosition) {
+        self.page.position = self.page.position.max(end);
+    }
+}
+
 /// Reads the events after a position. Returns `None` if the log doesn't have that position any more,
 /// because its entry was lost with a quorum.
 pub(super) fn read(
@@ -83,30 +112,24 @@ pub(super) fn read(
     filter: &FeedFilter,
     limits: FeedLimits,
 ) -> Result<Option<FeedPage>, StoreError> {
-    let (outcomes, events) = (read.open_table(tables::OUTCOMES)?, read.open_table(tables::EVENTS)?);
+    let (outcomes, stored) = (read.open_table(tables::OUTCOMES)?, read.open_table(tables::EVENTS)?);
     if after == FeedPosition::END {
         let position = end(&outcomes)?;
         return Ok(Some(FeedPage { position, is_last: true, ..FeedPage::default() }));
     }
-    let mut page = FeedPage { position: after, ..FeedPage::default() };
-    let (mut bytes, mut first_stored) = (0, HashMap::new());
     if is_lost(read, &outcomes, after.entry)? {
         return Ok(None);
     }
+    let (mut builder, mut first_stored) = (PageBuilder::new(after, limits), HashMap::new());
     for row in outcomes.range(after.entry.index.get()..)?.take(limits.entries) {
         let (index, sealed) = row?;
         let index = index.value();
         let row = outcomes::decode(index, sealed.value())?;
-        let entry = EntryId { term: Term(row.term), index: LogIndex(index) };
-        let is_continued = entry.index == after.entry.index;
-        let skipped = if is_continued { after.number } else { 0 };
-        let (mut number, mut marks) = (0, row.marks.0.iter().peekable());
-        for (nth, outcome) in (0..).zip(row.outcomes) {
-            let (sequences, mark) =
-                (outcomes::events_of(&outcome), marks.next_if(|mark| mark.outcome == nth));
-            let end = number + outcome.events + u32::from(mark.is_some());
-            if !filter.accepts(outcome.address.entity_type) || end <= skipped {
-                number = end;
+        let mut position = start(row.term, index);
+        for (outcome, mark) in with_marks(row.outcomes, &row.marks.0) {
+            let slots = pass(&mut position, &outcome, mark);
+            let mut slots = slots.filter(|slot| slot.position > after).peekable();
+            if !filter.accepts(outcome.address.entity_type) || slots.peek().is_none() {
                 continue;
             }
             let ordinal = outcome.ordinal;
@@ -114,56 +137,55 @@ pub(super) fn read(
             let first_stored = match first_stored.entry(ordinal) {
                 Entry::Occupied(known) => *known.get(),
                 Entry::Vacant(unknown) => {
-                    let row = reader::entity_row(read, &address)?;
+                    let row = entities::get(read, &address)?;
                     *unknown.insert(row.map_or(0, |row| row.first_stored))
                 }
             };
-            let mut add = |number, event: StoredEvent| {
-                bytes += event.name.len() + event.body.len();
-                if limits.is_exceeded(page.events.len() + 1, bytes) {
-                    return false;
-                }
-                page.position = FeedPosition { entry, number };
-                let (position, address) = (page.position, address.clone());
-                page.events.push(FeedEvent { position, address, event });
-                true
-            };
-            for sequence in sequences.clone() {
-                number += 1;
-                // Dropped events are hidden, and deleted gradually.
-                if number <= skipped || sequence < first_stored {
-                    continue;
-                }
-                let Some(sealed) = events.get((ordinal, sequence))? else { continue };
-                let event = reader::decode_event(&address, ordinal, sequence, sealed.value())?;
-                if !add(number, reader::stored_event(sequence, &event, Some(cause.clone()))) {
-                    return Ok(Some(page));
+            // Dropped events are hidden, and deleted gradually.
+            for slot in slots.filter(|slot| slot.is_deletion || slot.sequence.get() >= first_stored)
+            {
+                let (sequence, cause) = (slot.sequence, Some(cause.clone()));
+                let event = if let Some(mark) = mark.filter(|_| slot.is_deletion) {
+                    let (at, version) = (TimestampMs(row.at), TypeVersion(mark.version));
+                    let Event { name, body } = Event::deletion();
+                    StoredEvent { sequence, at, version, name, body, cause }
+                } else {
+                    let Some(sealed) = stored.get((ordinal, sequence.get()))? else { continue };
+                    let row = events::decode(&address, ordinal, sequence.get(), sealed.value())?;
+                    events::stored(sequence.get(), &row, cause)
+                };
+                if !builder.add(slot.position, &address, event) {
+                    return Ok(Some(builder.page));
                 }
             }
-            if let Some(mark) = mark {
-                let (last, at) = (SequenceNumber(sequences.end - 1), TimestampMs(row.at));
-                if !add(end, deletion(last, at, TypeVersion(mark.version), cause)) {
-                    return Ok(Some(page));
-                }
-            }
-            number = end;
         }
-        page.position = FeedPosition { entry, number: number.max(skipped) };
+        builder.end_entry(position);
     }
-    let searched_through = page.position.entry.index.get();
-    page.is_last = outcomes.range(searched_through.saturating_add(1)..)?.next().is_none();
-    Ok(Some(page))
+    let searched_through = builder.page.position.entry.index.get();
+    let is_last = outcomes.range(searched_through.saturating_add(1)..)?.next().is_none();
+    Ok(Some(FeedPage { is_last, ..builder.page }))
 }
 
-/// What the feed has for a deletion. `sequence` is the entity's last number.
-fn deletion(
-    sequence: SequenceNumber,
-    at: TimestampMs,
-    version: TypeVersion,
-    cause: CausingCommand,
-) -> StoredEvent {
-    let Event { name, body } = Event::deletion();
-    StoredEvent { sequence, at, version, name, body, cause: Some(cause) }
+/// The position before the events of an entry.
+fn start(term: u64, index: u64) -> FeedPosition {
+    FeedPosition { entry: EntryId { term: Term(term), index: LogIndex(index) }, number: 0 }
+}
+
+/// The outcomes of a row, each with its deletion mark.
+fn with_marks<'a>(
+    outcomes: Vec<OutcomeRow<'a>>,
+    marks: &[DeletionMark],
+) -> impl Iterator<Item = (OutcomeRow<'a>, Option<DeletionMark>)> {
+    let mut marks = marks.iter().copied().peekable();
+    (0..).zip(outcomes).map(move |(nth, row)| (row, marks.next_if(|mark| mark.outcome == nth)))
+}
+
+fn pass(
+    position: &mut FeedPosition,
+    outcome: &OutcomeRow<'_>,
+    mark: Option<DeletionMark>,
+) -> impl Iterator<Item = FeedSlot> + use<> {
+    position.pass_outcome(SequenceNumber(outcome.first_sequence), outcome.events, mark.is_some())
 }
 
 /// The position after the last event.
@@ -171,9 +193,11 @@ fn end(outcomes: &ReadOnlyTable<u64, &'static [u8]>) -> Result<FeedPosition, Sto
     let Some(row) = outcomes.range(0..)?.next_back() else { return Ok(FeedPosition::default()) };
     let (index, sealed) = row?;
     let row = outcomes::decode(index.value(), sealed.value())?;
-    let entry = EntryId { term: Term(row.term), index: LogIndex(index.value()) };
-    let events = row.outcomes.iter().map(|outcome| outcome.events);
-    Ok(FeedPosition { entry, number: events.chain(row.marks.0.iter().map(|_| 1)).sum() })
+    let mut position = start(row.term, index.value());
+    for (outcome, mark) in with_marks(row.outcomes, &row.marks.0) {
+        let _ = pass(&mut position, &outcome, mark);
+    }
+    Ok(position)
 }
 
 /// Whether the log has another entry at this index, or will have one.
@@ -199,7 +223,5 @@ fn is_lost(
 fn applied_entry(read: &ReadTransaction) -> Result<EntryId, StoreError> {
     let table = read.open_table(tables::STATE)?;
     let Some(sealed) = table.get(())? else { return Ok(EntryId::default()) };
-    let state: StateRow = unseal(Kind::StoreState, &[], sealed.value())
-        .map_err(|error| StoreError::Decode { table: "state", key: String::new(), error })?;
-    Ok(EntryId { term: Term(state.term), index: LogIndex(state.index) })
+    Ok(last_applied(&decode_state(sealed.value())?))
 }

@@ -149,8 +149,7 @@ impl StoreImport {
 
     /// Converts the state row of another node's store to one of this node.
     fn localize_state(&self, row: &[u8]) -> Result<StateRow, StoreError> {
-        let error = |error| StoreError::Decode { table: "state", key: "()".into(), error };
-        let state: StateRow = unseal(Kind::StoreState, &[], row).map_err(error)?;
+        let state = super::decode_state(row)?;
         if state.partition != self.partition.get()
             || state.partitions != self.identity.partitions.get()
         {

@@ -4,7 +4,7 @@
 use redb::{ReadTransaction, ReadableTable};
 use stead_model::{EntryId, LogIndex, MessageId, MessageStream, Term};
 
-use super::{StoreError, apply::ApplyTransaction, tables};
+use super::{StoreError, tables, transaction::ApplyTransaction};
 use crate::format::{Kind, seal, store::ReplyRow, unseal};
 
 /// How many replies are deleted at once, at most. The next time continues.
@@ -62,9 +62,8 @@ pub(super) fn read<T>(
     let replies = read.open_table(tables::MESSAGE_REPLIES)?;
     if let Some(row) = replies.get(key)? {
         let sealed_key = tables::message_key_bytes(key);
-        let row = unseal(Kind::MessageReply, &sealed_key, row.value()).map_err(|error| {
-            StoreError::Decode { table: "message-replies", key: format!("{id:?}"), error }
-        })?;
+        let row = unseal(Kind::MessageReply, &sealed_key, row.value())
+            .map_err(StoreError::decode("message-replies", format_args!("{id:?}")))?;
         return Ok(Some(convert(row)));
     }
     Ok(None)
@@ -83,11 +82,7 @@ fn completed_before(
     let Some(row) = streams.get(stream)? else { return Ok(EntryId::default()) };
     let before = unseal(Kind::CompletedStream, &stream.to_be_bytes(), row.value());
     let entry = |(term, index)| EntryId { term: Term(term), index: LogIndex(index) };
-    before.map(entry).map_err(|error| StoreError::Decode {
-        table: "completed-streams",
-        key: stream.to_string(),
-        error,
-    })
+    before.map(entry).map_err(StoreError::decode("completed-streams", stream))
 }
 
 fn key(id: MessageId) -> (u32, tables::EffectKey) {

@@ -35,7 +35,9 @@ mod database;
 mod dead_letters;
 mod deletions;
 mod effects;
+mod entities;
 mod error;
+mod events;
 mod export;
 mod feed;
 mod file;
@@ -50,6 +52,7 @@ mod subscriptions;
 mod tables;
 mod timers;
 mod traces;
+mod transaction;
 mod transfer_rows;
 
 use std::{
@@ -65,26 +68,32 @@ use stead_model::{Address, Entry, EntryId, LogIndex, PartitionId, Term};
 pub use dead_letters::StoredDeadLetter;
 pub use effects::StoredEffect;
 pub(crate) use error::StoreError;
+pub use events::StoredEvent;
 pub use export::{StoreExport, StoreRow};
+pub(crate) use feed::PageBuilder;
 pub use feed::{FeedEvent, FeedFilter, FeedLimits, FeedPage};
 pub(crate) use import::remove_interrupted_imports;
 pub use import::{ImportedStore, StoreImport};
 pub use membership::AppliedMembership;
 pub use outcomes::CausingCommand;
-pub use reader::{EntityRecord, RecordedReply, StoreReader, StoredEvent, StoredSnapshot};
+pub use reader::{EntityRecord, RecordedReply, StoreReader, StoredSnapshot};
 #[cfg(feature = "simulation")]
 pub use replies::{GENERATED_REPLIES_RETAINED, SKEWED_REPLY_RETENTION_MS};
 pub use timers::StoredTimer;
 pub use traces::{TracedEffect, TracedOutcome};
 
 use self::{
-    apply::{ApplyTransaction, CachedEntity},
     database::OpenDatabase,
     error::panic_message,
     file::checksums_path,
+    transaction::{ApplyTransaction, CachedEntity},
 };
 use crate::{
-    JournalError, disk::Disk, disk_space::DiskSpace, format::store::StateRow, options::Identity,
+    JournalError,
+    disk::Disk,
+    disk_space::DiskSpace,
+    format::{Kind, store::StateRow, unseal},
+    options::Identity,
 };
 
 /// The maximum number of entities that are cached between transactions.
@@ -164,6 +173,10 @@ pub(crate) fn directory() -> &'static str {
 
 fn path_of(partition: PartitionId) -> String {
     format!("partitions/{:04}.redb", partition.get())
+}
+
+fn decode_state(sealed: &[u8]) -> Result<StateRow, StoreError> {
+    unseal(Kind::StoreState, &[], sealed).map_err(StoreError::decode("state", "()"))
 }
 
 fn last_applied(state: &StateRow) -> EntryId {

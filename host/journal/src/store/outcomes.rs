@@ -12,7 +12,7 @@ use stead_model::{
     Address, Cause, Entry, Item, Message, OutcomeItem, RequestId, Sender, TimestampMs, TraceId,
 };
 
-use super::{StoreError, apply::ApplyTransaction, tables};
+use super::{StoreError, tables, transaction::ApplyTransaction};
 use crate::format::{
     DecodeError, Extension, Kind,
     cause::CauseRecord,

@@ -11,9 +11,9 @@ use stead_model::{EffectId, EntryId, EventQueueId};
 
 use super::{
     StoreError,
-    apply::{ApplyTransaction, QueueChanges},
     effects::{self, StoredEffect},
     tables,
+    transaction::{ApplyTransaction, QueueChanges},
 };
 use crate::format::{
     Kind, seal,
@@ -196,9 +196,8 @@ fn queue_row(
 }
 
 fn decode_queue(queue: &EventQueueId, sealed: &[u8]) -> Result<BlockedQueueRow, StoreError> {
-    unseal(Kind::BlockedQueue, queue.as_str().as_bytes(), sealed).map_err(|error| {
-        StoreError::Decode { table: "blocked-queues", key: format!("{queue:?}"), error }
-    })
+    unseal(Kind::BlockedQueue, queue.as_str().as_bytes(), sealed)
+        .map_err(StoreError::decode("blocked-queues", format_args!("{queue:?}")))
 }
 
 fn event_key(queue: &EventQueueId, number: u64) -> Vec<u8> {

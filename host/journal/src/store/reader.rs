@@ -10,10 +10,10 @@ use stead_model::{
 };
 
 use super::{
-    CausingCommand, FeedFilter, FeedLimits, FeedPage, Store, StoreError, StoredDeadLetter,
-    StoredEffect, StoredTimer, TracedOutcome, apply::last_sequence, dead_letters, deletions,
-    effects, feed, message_replies, outcomes::CauseReader, parked_events, replies, subscriptions,
-    tables, timers, traces,
+    FeedFilter, FeedLimits, FeedPage, Store, StoreError, StoredDeadLetter, StoredEffect,
+    StoredEvent, StoredTimer, TracedOutcome, dead_letters, deletions, effects, entities, events,
+    feed, message_replies, outcomes::CauseReader, parked_events, replies, subscriptions, tables,
+    timers, traces,
 };
 use crate::{
     JournalError,
@@ -34,23 +34,6 @@ pub struct EntityRecord {
     pub deleted_through: SequenceNumber,
     /// The lowest number that is still stored.
     pub first_stored: SequenceNumber,
-}
-
-/// A stored event.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StoredEvent {
-    /// The sequence number.
-    pub sequence: SequenceNumber,
-    /// When it was recorded.
-    pub at: TimestampMs,
-    /// The version of the component that recorded the event.
-    pub version: TypeVersion,
-    /// The event's name.
-    pub name: String,
-    /// The event's data.
-    pub body: Vec<u8>,
-    /// What caused the event.
-    pub cause: Option<CausingCommand>,
 }
 
 /// A stored snapshot.
@@ -100,8 +83,8 @@ impl StoreReader {
     /// If the store is corrupted or has failed.
     pub fn entity(&self, address: &Address) -> Result<Option<EntityRecord>, JournalError> {
         self.read(|read| {
-            let Some(row) = entity_row(read, address)? else { return Ok(None) };
-            let last = last_sequence(&read.open_table(tables::EVENTS)?, &row)?;
+            let Some(row) = entities::get(read, address)? else { return Ok(None) };
+            let last = entities::last_sequence(&read.open_table(tables::EVENTS)?, &row)?;
             Ok(Some(EntityRecord {
                 last_sequence: SequenceNumber(last),
                 deleted_through: SequenceNumber(row.deleted_through),
@@ -120,7 +103,7 @@ impl StoreReader {
         at_most: SequenceNumber,
     ) -> Result<Option<StoredSnapshot>, JournalError> {
         self.read(|read| {
-            let Some(row) = entity_row(read, address)? else { return Ok(None) };
+            let Some(row) = entities::get(read, address)? else { return Ok(None) };
             let table = read.open_table(tables::SNAPSHOTS)?;
             let from = (row.ordinal, row.deleted_through + 1);
             let to = (row.ordinal, at_most.get());
@@ -131,14 +114,9 @@ impl StoreReader {
             let (key, value) = row?;
             let (ordinal, sequence) = key.value();
             let sealed_key = tables::number_pair_key(ordinal, sequence);
-            let row: SnapshotRow<'_> =
-                unseal(Kind::Snapshot, &sealed_key, value.value()).map_err(|error| {
-                    StoreError::Decode {
-                        table: "snapshots",
-                        key: format!("{address} at {sequence}"),
-                        error,
-                    }
-                })?;
+            let row: SnapshotRow<'_> = unseal(Kind::Snapshot, &sealed_key, value.value()).map_err(
+                StoreError::decode("snapshots", format_args!("{address} at {sequence}")),
+            )?;
             Ok(Some(StoredSnapshot {
                 sequence: SequenceNumber(sequence),
                 at: TimestampMs(row.at),
@@ -169,7 +147,7 @@ impl StoreReader {
             };
             let (ordinal, sequence) = key;
             let cause = causes.cause(row.entry, ordinal, sequence)?;
-            events.push(stored_event(sequence, &row, cause));
+            events.push(events::stored(sequence, &row, cause));
             Ok(())
         })?;
         Ok(events)
@@ -209,7 +187,7 @@ impl StoreReader {
         ) -> Result<(), StoreError>,
     ) -> Result<(), JournalError> {
         self.read(|read| {
-            let Some(entity_row) = entity_row(read, address)? else { return Ok(()) };
+            let Some(entity_row) = entities::get(read, address)? else { return Ok(()) };
             let from = from.get().max(entity_row.first_stored);
             if from > to.get() || count_max == 0 {
                 return Ok(());
@@ -226,7 +204,7 @@ impl StoreReader {
                         reason: format!("event {expected} of {address} is missing"),
                     });
                 }
-                let row = decode_event(address, ordinal, sequence, value.value())?;
+                let row = events::decode(address, ordinal, sequence, value.value())?;
                 bytes += row.name.len() + row.body.0.len();
                 if bytes > bytes_max && expected > from {
                     break;
@@ -266,7 +244,7 @@ impl StoreReader {
                     let row = unseal(Kind::CallerReply, &sealed_key, row.value()).map_err(error)?;
                     answer(entity, row).map(Some).map_err(error)
                 };
-            let (id, entity) = match (request, entity_row(read, address)?) {
+            let (id, entity) = match (request, entities::get(read, address)?) {
                 // A late copy must not be handled, even if the receiver doesn't exist yet.
                 (RequestId::Message(id), _) => return message_reply(read, *id),
                 (_, None) => return Ok(None),
@@ -323,7 +301,7 @@ impl StoreReader {
                     break;
                 }
                 let (key, sealed) = row?;
-                if decode_entity(key.value(), sealed.value())?.deletions.0.is_absent {
+                if entities::decode(key.value(), sealed.value())?.deletions.0.is_absent {
                     continue;
                 }
                 let id = key.value().get(prefix..).and_then(|id| std::str::from_utf8(id).ok());
@@ -440,7 +418,7 @@ impl StoreReader {
         address: &Address,
         count_max: usize,
     ) -> Result<Vec<StoredTimer>, JournalError> {
-        self.read(|read| match entity_row(read, address)? {
+        self.read(|read| match entities::get(read, address)? {
             Some(row) => timers::of_entity(read, row.ordinal, count_max),
             None => Ok(Vec::new()),
         })
@@ -456,7 +434,7 @@ impl StoreReader {
         effect: EffectId,
     ) -> Result<bool, JournalError> {
         self.read(|read| {
-            Ok(entity_row(read, address)?
+            Ok(entities::get(read, address)?
                 .is_some_and(|row| deletions::is_deleted_after(&row, effect)))
         })
     }
@@ -470,7 +448,7 @@ impl StoreReader {
         address: &Address,
         name: &str,
     ) -> Result<Option<StoredTimer>, JournalError> {
-        self.read(|read| match entity_row(read, address)? {
+        self.read(|read| match entities::get(read, address)? {
             Some(row) => timers::get(read, row.ordinal, name),
             None => Ok(None),
         })
@@ -494,36 +472,6 @@ impl StoreReader {
             let events = read.open_table(tables::EVENTS)?.len()?;
             Ok((entities, events))
         })
-    }
-}
-
-/// Decodes the row of an event.
-pub(super) fn decode_event<'a>(
-    address: &Address,
-    ordinal: u64,
-    sequence: u64,
-    sealed: &'a [u8],
-) -> Result<EventRow<'a>, StoreError> {
-    let key = tables::number_pair_key(ordinal, sequence);
-    unseal(Kind::Event, &key, sealed).map_err(|error| StoreError::Decode {
-        table: "events",
-        key: format!("{address} at {sequence}"),
-        error,
-    })
-}
-
-pub(super) fn stored_event(
-    sequence: u64,
-    row: &EventRow<'_>,
-    cause: Option<CausingCommand>,
-) -> StoredEvent {
-    StoredEvent {
-        sequence: SequenceNumber(sequence),
-        at: TimestampMs(row.at),
-        version: TypeVersion(row.version),
-        name: row.name.to_owned(),
-        body: row.body.0.to_vec(),
-        cause,
     }
 }
 
@@ -567,21 +515,4 @@ fn recorded_reply(row: ReplyRow<'_>) -> RecordedReply {
         sequence: SequenceNumber(row.sequence),
         expires: TimestampMs(row.expires),
     }
-}
-
-pub(super) fn entity_row(
-    read: &redb::ReadTransaction,
-    address: &Address,
-) -> Result<Option<EntityRow>, StoreError> {
-    let key = tables::entity_key(address);
-    let table = read.open_table(tables::ENTITIES)?;
-    table.get(key.as_slice())?.map(|row| decode_entity(&key, row.value())).transpose()
-}
-
-fn decode_entity(key: &[u8], sealed: &[u8]) -> Result<EntityRow, StoreError> {
-    unseal(Kind::Entity, key, sealed).map_err(|error| StoreError::Decode {
-        table: "entities",
-        key: String::from_utf8_lossy(key).replacen('\0', "/", 1),
-        error,
-    })
 }

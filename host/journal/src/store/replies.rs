@@ -6,9 +6,8 @@ use stead_model::{
 };
 
 use super::{
-    StoreError,
-    apply::{ApplyTransaction, CachedEntity},
-    effects, tables,
+    StoreError, effects, tables,
+    transaction::{ApplyTransaction, CachedEntity},
 };
 use crate::format::{
     Bytes, DecodeError, Extension, Kind, seal,

@@ -3,7 +3,7 @@
 use redb::ReadTransaction;
 use stead_model::{EffectId, EntryId, EventMessage, SubscriptionCursor, SubscriptionId};
 
-use super::{StoreError, apply::ApplyTransaction, effects::StoredEffect, tables};
+use super::{StoreError, effects::StoredEffect, tables, transaction::ApplyTransaction};
 use crate::format::{Kind, ids::CursorRecord, seal, unseal};
 
 impl ApplyTransaction<'_> {
@@ -45,11 +45,7 @@ pub(super) fn cursor(
 }
 
 fn decode(key: &str, sealed: &[u8]) -> Result<SubscriptionCursor, StoreError> {
-    let record: CursorRecord =
-        unseal(Kind::Subscription, key.as_bytes(), sealed).map_err(|error| StoreError::Decode {
-            table: "subscriptions",
-            key: key.to_owned(),
-            error,
-        })?;
+    let record: CursorRecord = unseal(Kind::Subscription, key.as_bytes(), sealed)
+        .map_err(StoreError::decode("subscriptions", key))?;
     Ok(record.into())
 }

@@ -6,7 +6,7 @@ use stead_model::{
     TimestampMs, TraceContext,
 };
 
-use super::{StoreError, apply::ApplyTransaction, tables};
+use super::{StoreError, tables, transaction::ApplyTransaction};
 use crate::format::{Bytes, DecodeError, Kind, seal, store::TimerRow, unseal};
 
 /// The due time of a timer with a time zone, until the item with its due time is applied in the same entry.

@@ -8,9 +8,9 @@ use stead_model::{
 };
 
 use super::{
-    CausingCommand, StoreError, StoredTimer, dead_letters, effects,
+    CausingCommand, StoreError, StoredTimer, dead_letters, effects, entities, events,
     outcomes::{self, events_of},
-    reader, tables, timers,
+    tables, timers,
 };
 
 /// How many timers of an entity are searched.
@@ -86,11 +86,11 @@ fn outcome(
     let (sequences, rejection) = (events_of(&outcome), outcome.rejection.take());
     let (address, cause) = outcomes::decode_cause(index, outcome)?;
     let stored = read.open_table(tables::EVENTS)?;
-    let first_stored = reader::entity_row(read, &address)?.map_or(0, |row| row.first_stored);
+    let first_stored = entities::get(read, &address)?.map_or(0, |row| row.first_stored);
     let mut events = Vec::new();
     for sequence in sequences.filter(|sequence| *sequence >= first_stored) {
         if let Some(sealed) = stored.get((ordinal, sequence))? {
-            let event = reader::decode_event(&address, ordinal, sequence, sealed.value())?;
+            let event = events::decode(&address, ordinal, sequence, sealed.value())?;
             events.push(event.name.to_owned());
         }
     }
