@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_model::{NodeId, PartitionId, Term};
 use tokio::{sync::watch, time::Instant};
 
@@ -48,13 +48,9 @@ struct Suspicion {
 }
 
 impl Liveness {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
-
     /// Sets whether a node is alive. Returns whether that has changed.
     pub(crate) fn set(&self, node: NodeId, is_alive: bool) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if is_alive {
             state.alive.insert(node) | state.unreachable.remove(&node)
         } else {
@@ -64,12 +60,12 @@ impl Liveness {
 
     /// The nodes that were reported alive.
     pub(crate) fn alive(&self) -> BTreeSet<NodeId> {
-        self.state().alive.clone()
+        self.state.lock().alive.clone()
     }
 
     /// Whether a node was reported unreachable. False for a node without any report.
     pub(crate) fn is_unreachable(&self, node: NodeId) -> bool {
-        self.state().unreachable.contains(&node)
+        self.state.lock().unreachable.contains(&node)
     }
 
     /// Notifies whenever another node leads a group than before.
@@ -89,7 +85,7 @@ impl Liveness {
         now: Instant,
     ) {
         let heartbeat = Heartbeat { received: now, leads };
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let is_change =
             state.heartbeats.get(&node).is_none_or(|previous| previous.leads != heartbeat.leads);
         state.heartbeats.insert(node, heartbeat);
@@ -101,7 +97,7 @@ impl Liveness {
 
     /// The leader of a group and its term, according to the heartbeats of reachable nodes.
     pub(crate) fn leader_of(&self, partition: PartitionId) -> Option<(Term, NodeId)> {
-        let state = self.state();
+        let state = self.state.lock();
         let reachable =
             state.heartbeats.iter().filter(|(node, _)| !state.unreachable.contains(node));
         let leaders = reachable
@@ -118,7 +114,7 @@ impl Liveness {
         term: Term,
         now: Instant,
     ) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.unreachable.contains(&leader) {
             return true;
         }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_model::{Item, LogIndex, PartitionId, Term, TimestampMs};
 
 use crate::ProposalError;
@@ -47,13 +47,9 @@ pub struct Proposal {
 pub(crate) struct HeldProposals(Mutex<Option<Vec<Proposal>>>);
 
 impl HeldProposals {
-    fn held(&self) -> MutexGuard<'_, Option<Vec<Proposal>>> {
-        self.0.lock()
-    }
-
     /// Begins to hold proposals. Returns false if they are held already.
     pub(crate) fn start(&self) -> bool {
-        let mut held = self.held();
+        let mut held = self.0.lock();
         if held.is_some() {
             return false;
         }
@@ -63,7 +59,7 @@ impl HeldProposals {
 
     /// Holds a proposal during a leadership transfer. Otherwise returns it.
     pub(crate) fn hold(&self, proposal: Proposal) -> Option<Proposal> {
-        match &mut *self.held() {
+        match &mut *self.0.lock() {
             Some(held) => {
                 held.push(proposal);
                 None
@@ -74,6 +70,6 @@ impl HeldProposals {
 
     /// Ends the hold, and returns the held proposals in order.
     pub(crate) fn release(&self) -> Vec<Proposal> {
-        self.held().take().unwrap_or_default()
+        self.0.lock().take().unwrap_or_default()
     }
 }

@@ -74,17 +74,13 @@ impl ReplicaHealth {
         self.stopped.lock()
     }
 
-    fn without_quorum(&self) -> MutexGuard<'_, BTreeSet<PartitionId>> {
-        self.without_quorum.lock()
-    }
-
     pub(crate) fn set_quorum(&self, partition: PartitionId, has_quorum: bool) {
-        let mut without = self.without_quorum();
+        let mut without = self.without_quorum.lock();
         let _ = if has_quorum { without.remove(&partition) } else { without.insert(partition) };
     }
 
     /// False if this node leads the group and can't reach a quorum.
     pub(crate) fn has_quorum(&self, partition: PartitionId) -> bool {
-        !self.without_quorum().contains(&partition)
+        !self.without_quorum.lock().contains(&partition)
     }
 }

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_model::NodeId;
 
 /// The nodes whose replicas of a group rejected the last append. Clones share the set.
@@ -11,16 +11,12 @@ use stead_model::NodeId;
 pub(crate) struct UnhealthyReplicas(Arc<Mutex<BTreeSet<NodeId>>>);
 
 impl UnhealthyReplicas {
-    fn nodes(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.0.lock()
-    }
-
     pub(crate) fn set(&self, node: NodeId, is_unhealthy: bool) {
-        let mut nodes = self.nodes();
+        let mut nodes = self.0.lock();
         let _ = if is_unhealthy { nodes.insert(node) } else { nodes.remove(&node) };
     }
 
     pub(crate) fn contains(&self, node: NodeId) -> bool {
-        self.nodes().contains(&node)
+        self.0.lock().contains(&node)
     }
 }

@@ -9,7 +9,7 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_model::PartitionId;
 
 use crate::JournalError;
@@ -23,13 +23,9 @@ pub(crate) struct DiskSpace {
 }
 
 impl DiskSpace {
-    fn full_partitions(&self) -> MutexGuard<'_, BTreeMap<PartitionId, JournalError>> {
-        self.full_partitions.lock()
-    }
-
     /// Reports that a partition's store found the disk full.
     pub(crate) fn mark_full(&self, partition: PartitionId, error: JournalError) {
-        let mut full_partitions = self.full_partitions();
+        let mut full_partitions = self.full_partitions.lock();
         if full_partitions.insert(partition, error.clone()).is_none() {
             tracing::warn!(%partition, %error, "the disk is full, appends are refused");
         }
@@ -38,7 +34,7 @@ impl DiskSpace {
 
     /// Reports that a partition's store has all the space that it needs.
     pub(crate) fn mark_available(&self, partition: PartitionId) {
-        let mut full_partitions = self.full_partitions();
+        let mut full_partitions = self.full_partitions.lock();
         if full_partitions.remove(&partition).is_some() && full_partitions.is_empty() {
             tracing::info!("the disk has space again, appends are accepted");
         }
@@ -50,7 +46,7 @@ impl DiskSpace {
         if !self.is_any_full.load(Ordering::Acquire) {
             return None;
         }
-        self.full_partitions().values().next().cloned()
+        self.full_partitions.lock().values().next().cloned()
     }
 
     /// Ends all waiting for disk space.

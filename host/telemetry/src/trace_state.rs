@@ -5,7 +5,7 @@
 use std::{collections::HashMap, sync::OnceLock};
 
 use http::{HeaderMap, HeaderValue};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_model::{TraceContext, TraceId};
 
 const HEADER: &str = "tracestate";
@@ -44,7 +44,7 @@ pub fn propagate(headers: &mut HeaderMap) {
 
 /// Keeps the state of a trace.
 pub fn insert(trace: TraceId, state: String) {
-    let mut states = lock(STATES.get_or_init(Mutex::default));
+    let mut states = STATES.get_or_init(Mutex::default).lock();
     if states.recent.len() >= TRACES_MIN {
         states.older = std::mem::take(&mut states.recent);
     }
@@ -54,12 +54,8 @@ pub fn insert(trace: TraceId, state: String) {
 /// The state of a trace, if this node knows it.
 #[must_use]
 pub fn find(trace: TraceId) -> Option<String> {
-    let states = lock(STATES.get()?);
+    let states = STATES.get()?.lock();
     states.recent.get(&trace).or_else(|| states.older.get(&trace)).cloned()
-}
-
-fn lock(states: &Mutex<States>) -> MutexGuard<'_, States> {
-    states.lock()
 }
 
 /// Joins the lines of the header, and truncates the list between its members.

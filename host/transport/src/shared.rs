@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use parking_lot::{RwLock, RwLockWriteGuard};
 use stead_model::NodeId;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -57,11 +57,7 @@ impl Shared {
     }
 
     pub(crate) fn peer(&self, node: NodeId) -> Option<Arc<Peer>> {
-        self.read_peers().get(&node).cloned()
-    }
-
-    fn read_peers(&self) -> RwLockReadGuard<'_, Peers> {
-        self.peers.read()
+        self.peers.read().get(&node).cloned()
     }
 
     pub(crate) fn write_peers(&self) -> RwLockWriteGuard<'_, Peers> {
@@ -85,7 +81,7 @@ impl Shared {
             self.is_stopping.store(true, Ordering::Release);
         }
         self.stopping.cancel();
-        self.read_peers().values().for_each(|peer| peer.drain());
+        self.peers.read().values().for_each(|peer| peer.drain());
         self.tasks.close();
     }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use stead_model::{NodeId, PartitionId};
 use tokio::{sync::Notify, time::Instant};
 
@@ -106,33 +106,29 @@ impl Default for SnapshotThrottle {
 }
 
 impl SnapshotThrottle {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock()
-    }
-
     pub(crate) fn set_limits(&self, limits: SnapshotTransferLimits) {
-        self.state().limits = limits;
+        self.0.state.lock().limits = limits;
         self.0.slot_freed.notify_waiters();
     }
 
     /// Sets the id that the next transfer's id follows. A random id lets receivers distinguish the
     /// transfers before and after the sender's restart.
     pub(crate) fn seed_transfer_ids(&self, id: u64) {
-        self.state().next_transfer_id = id;
+        self.0.state.lock().next_transfer_id = id;
     }
 
     pub(crate) fn next_transfer_id(&self) -> u64 {
-        let mut state = self.state();
+        let mut state = self.0.state.lock();
         state.next_transfer_id = state.next_transfer_id.wrapping_add(1);
         state.next_transfer_id
     }
 
     pub(crate) fn list(&self) -> Vec<SnapshotTransfer> {
-        self.state().transfers.values().cloned().collect()
+        self.0.state.lock().transfers.values().cloned().collect()
     }
 
     pub(crate) fn totals(&self) -> SnapshotTransferTotals {
-        self.state().totals
+        self.0.state.lock().totals
     }
 
     /// Queues a transfer, and waits until it may start. First in, first out.
@@ -143,7 +139,7 @@ impl SnapshotThrottle {
         bytes: u64,
     ) -> TransferPermit {
         let permit = {
-            let mut state = self.state();
+            let mut state = self.0.state.lock();
             let key = state.next_key;
             state.next_key += 1;
             let transfer = SnapshotTransfer {
@@ -170,7 +166,7 @@ impl SnapshotThrottle {
     }
 
     fn try_start(&self, key: u64) -> bool {
-        let mut state = self.state();
+        let mut state = self.0.state.lock();
         let earlier = state.transfers.range(..key).count();
         if earlier >= state.limits.concurrent_max.max(1) {
             return false;
@@ -187,7 +183,7 @@ impl TransferPermit {
     /// Waits until the rate limit allows to send this many bytes.
     pub(crate) async fn wait_for_rate(&self, bytes: u64) {
         let wait = {
-            let mut state = self.throttle.state();
+            let mut state = self.throttle.0.state.lock();
             let (rate, now) = (state.limits.bytes_per_second, self.throttle.0.created_at.elapsed());
             state.rate_limiter.take(bytes, rate, now)
         };
@@ -197,11 +193,11 @@ impl TransferPermit {
     }
 
     pub(crate) fn record_chunk_sent(&self) {
-        self.throttle.state().totals.chunks += 1;
+        self.throttle.0.state.lock().totals.chunks += 1;
     }
 
     pub(crate) fn record_received(&self, bytes: u64) {
-        let mut state = self.throttle.state();
+        let mut state = self.throttle.0.state.lock();
         state.totals.bytes += bytes;
         if let Some(transfer) = state.transfers.get_mut(&self.key) {
             transfer.sent_bytes += bytes;
@@ -209,7 +205,7 @@ impl TransferPermit {
     }
 
     pub(crate) fn record_resumed(&self) {
-        let mut state = self.throttle.state();
+        let mut state = self.throttle.0.state.lock();
         state.totals.resumed += 1;
         if let Some(transfer) = state.transfers.get_mut(&self.key) {
             transfer.resumed += 1;
@@ -217,13 +213,13 @@ impl TransferPermit {
     }
 
     pub(crate) fn record_finished(&self) {
-        self.throttle.state().totals.finished += 1;
+        self.throttle.0.state.lock().totals.finished += 1;
     }
 }
 
 impl Drop for TransferPermit {
     fn drop(&mut self) {
-        self.throttle.state().transfers.remove(&self.key);
+        self.throttle.0.state.lock().transfers.remove(&self.key);
         self.throttle.0.slot_freed.notify_waiters();
     }
 }

@@ -11,7 +11,7 @@ use stead_model::{Entry, LogIndex, PartitionId};
 
 use crate::{
     executor::{BackgroundTask, Runtime, StepResult, Worker},
-    log::{ApplyQueue, Log, lock, memory_bytes},
+    log::{ApplyQueue, Log, memory_bytes},
     options::{JournalObserver, JournalOptions},
     store::Store,
 };
@@ -169,7 +169,7 @@ impl Applier {
 
     /// Applies a partition's entries up to an index as soon as they are durable and committed.
     pub(super) fn apply_without_delay(&self, partition: PartitionId, through: LogIndex) {
-        lock(&self.queue).add_urgent(partition, through);
+        self.queue.lock().add_urgent(partition, through);
         self.wake.notify_one();
         self.runtime.schedule(BackgroundTask::Apply);
     }
@@ -177,7 +177,7 @@ impl Applier {
     /// Applies a partition's entries up to an index within some milliseconds, for subscriptions that wait for them.
     pub(super) fn apply_for_subscriptions(&self, partition: PartitionId, through: LogIndex) {
         let is_first = {
-            let mut queue = lock(&self.queue);
+            let mut queue = self.queue.lock();
             let subscribed = queue.subscribed.entry(partition).or_default();
             *subscribed = through.max(*subscribed);
             let is_first = queue.subscription_deadline.is_none();
@@ -194,7 +194,7 @@ impl Applier {
     pub(super) fn step(&self) -> StepResult {
         let step = |worker: &mut ApplyWorker| {
             let (entries, has_more) = {
-                let mut queue = lock(&self.queue);
+                let mut queue = self.queue.lock();
                 queue.make_subscribed_urgent();
                 let urgent = queue.take_urgent();
                 let entries = if urgent.is_empty() { queue.take_all() } else { urgent };
@@ -213,12 +213,12 @@ impl Applier {
     }
 
     pub(super) fn backlog(&self) -> usize {
-        lock(&self.queue).entries.len()
+        self.queue.lock().entries.len()
     }
 
     /// Applies all queued entries and ends the thread.
     pub(super) fn close(&self) {
-        lock(&self.queue).closing = true;
+        self.queue.lock().closing = true;
         self.wake.notify_one();
         self.has_capacity.notify_all();
         if let Some(worker) = self.worker.get() {
@@ -229,7 +229,7 @@ impl Applier {
     /// Waits for the next batch: urgent entries at once, those that subscriptions wait for after
     /// [`SUBSCRIBED_DELAY`], and the others after `delay`. Returns `None` when the applier is closed.
     fn wait_for_batch(&self, delay: Duration) -> Option<Vec<Arc<Entry>>> {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         let entries = loop {
             let Some(since) = queue.since else {
                 if queue.closing {
@@ -265,7 +265,7 @@ impl Applier {
 
 impl ApplyQueue for Applier {
     fn push(&self, entries: Vec<Arc<Entry>>) {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         // Metadata takes effect without delay, and there is little of it.
         if let Some(last) = entries.iter().rfind(|entry| entry.partition == self.metadata) {
             queue.urgent.insert(self.metadata, last.index);
@@ -284,11 +284,11 @@ impl ApplyQueue for Applier {
     }
 
     fn has_capacity(&self) -> bool {
-        !lock(&self.queue).is_full()
+        !self.queue.lock().is_full()
     }
 
     fn wait_for_capacity(&self) {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         while queue.is_full() && !queue.closing {
             self.wake.notify_one();
             self.has_capacity.wait(&mut queue);
@@ -329,7 +329,7 @@ impl ApplyWorker {
             blocked.extend(entries.into_iter().skip(count));
         }
         if !blocked.is_empty() {
-            lock(&applier.queue).put_back(blocked);
+            applier.queue.lock().put_back(blocked);
         }
         has_applied
     }

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stead_model::{LogIndex, PartitionId};
 
-use super::{FullSegment, Log, SegmentWriter, lock, queue::GROUP_BYTES_MAX, segment_writer};
+use super::{FullSegment, Log, SegmentWriter, queue::GROUP_BYTES_MAX, segment_writer};
 use crate::{
     JournalError,
     disk::Disk,
@@ -85,14 +85,14 @@ impl Log {
         if let Err(error) = renamed.and_then(|()| self.disk.sync_dir(segment_writer::directory())) {
             // It is unknown which segment is in place, now or after a power loss.
             let error = JournalError::io_fatal("replace", &file, &error);
-            lock(&self.shared.failure).get_or_insert(error.clone());
+            self.shared.failure.lock().get_or_insert(error.clone());
             return Err(error);
         }
-        let mut full_segments = lock(&self.shared.full_segments);
+        let mut full_segments = self.shared.full_segments.lock();
         let (replaced, left): (Vec<_>, Vec<_>) =
             full_segments.drain(..).partition(|segment| replaced.contains(&segment.first_record));
         // The file of the oldest has been replaced already.
-        lock(&self.replaced_segments).extend(replaced.into_iter().skip(1));
+        self.replaced_segments.lock().extend(replaced.into_iter().skip(1));
         let older = left.iter().take_while(|segment| segment.is_compacted).count();
         full_segments.extend(left);
         full_segments.insert(older, compacted);
@@ -105,10 +105,10 @@ impl Log {
         segments_max: usize,
     ) -> Plan {
         let mut plan = Plan::default();
-        if lock(&self.shared.failed_partitions).is_empty() {
+        if self.shared.failed_partitions.lock().is_empty() {
             return plan;
         }
-        let segments = lock(&self.shared.full_segments).clone();
+        let segments = self.shared.full_segments.lock().clone();
         let (compacted, full): (Vec<_>, Vec<_>) =
             segments.into_iter().partition(|segment| segment.is_compacted);
         if full.len() <= segments_max {

@@ -34,7 +34,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, RwLock};
 
 pub(crate) use compaction::remove_interrupted_compaction;
 pub(crate) use extents::{Extent, Extents, GroupLocation};
@@ -96,10 +96,6 @@ pub(crate) struct Log {
     /// Locked for reading while entries are read from a segment. Deletion tests the lock to detect readers.
     segment_reads: RwLock<()>,
     writer: Worker<LogWriter>,
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }
 
 /// The approximate memory that an entry takes, in bytes.
@@ -261,10 +257,10 @@ impl Log {
         update_tail: impl FnOnce(&mut Tail) -> Result<(), JournalError>,
     ) -> Result<(), JournalError> {
         let shared = &self.shared;
-        if let Some(failure) = &*lock(&shared.failure) {
+        if let Some(failure) = &*shared.failure.lock() {
             return Err(failure.clone());
         }
-        if let Some(failure) = lock(&shared.failed_partitions).get(&partition) {
+        if let Some(failure) = shared.failed_partitions.lock().get(&partition) {
             return Err(failure.clone());
         }
         let Some(mut tail) = shared.tail(partition) else {
@@ -272,7 +268,7 @@ impl Log {
             let reason = "the partition doesn't exist".into();
             return Err(JournalError::InconsistentEntry { partition, index, reason });
         };
-        let mut queue = lock(&shared.queue);
+        let mut queue = shared.queue.lock();
         if queue.closing {
             return Err(JournalError::Closed);
         }
@@ -305,7 +301,7 @@ impl Log {
         if !entries.is_empty() {
             self.apply_queue.push(entries);
         }
-        lock(&self.shared.queue).commits.insert(partition, through);
+        self.shared.queue.lock().commits.insert(partition, through);
     }
 
     /// The size of all records that were accepted and aren't durable yet.
@@ -322,7 +318,7 @@ impl Log {
 
     /// The error for new appends, if the log or a store found the disk full.
     pub(crate) fn disk_full_error(&self) -> Option<JournalError> {
-        lock(&self.shared.full).clone().or_else(|| self.shared.disk_space.full_error())
+        self.shared.full.lock().clone().or_else(|| self.shared.disk_space.full_error())
     }
 
     /// Reads a partition's in-memory state; `None` if the partition doesn't exist.
@@ -386,7 +382,7 @@ impl Log {
 
     /// Refuses all further appends to a partition, because its store has failed.
     pub(crate) fn fail_partition(&self, partition: PartitionId, error: JournalError) {
-        lock(&self.shared.failed_partitions).entry(partition).or_insert(error);
+        self.shared.failed_partitions.lock().entry(partition).or_insert(error);
     }
 
     /// The last index of each partition in the segments that exceed `segments_max`. Empty if there
@@ -395,7 +391,7 @@ impl Log {
         &self,
         segments_max: usize,
     ) -> BTreeMap<PartitionId, LogIndex> {
-        let full_segments = lock(&self.shared.full_segments);
+        let full_segments = self.shared.full_segments.lock();
         let surplus = full_segments.len().checked_sub(segments_max + 1);
         let segment = surplus.and_then(|last| full_segments.get(last));
         let last_entries = segment.map(|segment| &segment.last_entries).into_iter().flatten();
@@ -404,7 +400,7 @@ impl Log {
 
     /// Whether a partition accepts no more appends until the journal is reopened.
     fn has_failed(&self, partition: PartitionId) -> bool {
-        lock(&self.shared.failed_partitions).contains_key(&partition)
+        self.shared.failed_partitions.lock().contains_key(&partition)
     }
 
     /// Deletes segments that no partition needs: the oldest, and those behind compacted ones.
@@ -427,7 +423,9 @@ impl Log {
             let file = self.disk.open(&segment.path);
             // Each deletion is synced before the next, so that segments disappear in order.
             self.remove_file(&segment)?;
-            lock(&self.shared.full_segments)
+            self.shared
+                .full_segments
+                .lock()
                 .retain(|other| other.first_record != segment.first_record);
             // The lock need not be held: the file is removed, so no new reader can open it.
             let has_no_reader = self.segment_reads.try_write().is_some();
@@ -443,18 +441,18 @@ impl Log {
     /// Deletes the segments that compacted ones have replaced.
     fn delete_replaced_segments(&self) -> Result<(), JournalError> {
         loop {
-            let Some(segment) = lock(&self.replaced_segments).last().cloned() else {
+            let Some(segment) = self.replaced_segments.lock().last().cloned() else {
                 return Ok(());
             };
             self.remove_file(&segment)?;
-            lock(&self.replaced_segments).pop();
+            self.replaced_segments.lock().pop();
         }
     }
 
     /// The first segment that can be deleted. Only compacted segments may have a gap behind them.
     fn unneeded_segment(&self, durable: &BTreeMap<PartitionId, LogIndex>) -> Option<FullSegment> {
         let (compacted, next) = {
-            let full_segments = lock(&self.shared.full_segments);
+            let full_segments = self.shared.full_segments.lock();
             let compacted = full_segments.iter().take_while(|segment| segment.is_compacted);
             let compacted: Vec<FullSegment> = compacted.cloned().collect();
             let next = full_segments.get(compacted.len()).cloned();
@@ -513,13 +511,13 @@ impl Log {
 
     /// The error that stopped the whole log, if any.
     pub(crate) fn failure(&self) -> Option<JournalError> {
-        lock(&self.shared.failure).clone()
+        self.shared.failure.lock().clone()
     }
 
     pub(crate) fn status(&self) -> LogStatus {
         LogStatus {
             groups_written: self.shared.groups_written.load(Ordering::Relaxed),
-            segments: lock(&self.shared.full_segments).len() + 1,
+            segments: self.shared.full_segments.lock().len() + 1,
             failure: self.failure(),
             full: self.disk_full_error(),
         }
@@ -538,11 +536,11 @@ impl Log {
     /// Writes all queued groups and ends the thread. A simulated log has been written by its
     /// steps; requests that are left are answered with [`JournalError::Closed`].
     pub(crate) fn close(&self) {
-        lock(&self.shared.queue).closing = true;
+        self.shared.queue.lock().closing = true;
         self.shared.wake.notify_one();
         self.writer.join();
         if self.shared.runtime.is_simulated() {
-            let left = std::mem::take(&mut lock(&self.shared.queue).requests);
+            let left = std::mem::take(&mut self.shared.queue.lock().requests);
             drop(left);
         }
     }

@@ -14,7 +14,6 @@ use stead_model::{EntryId, LogIndex, PartitionId};
 use super::{
     Tail,
     carried_state::{CommitIndexes, commits_record},
-    lock,
 };
 use crate::{
     JournalError,
@@ -206,10 +205,10 @@ impl Shared {
 
     /// Locks a partition's tail. The lock order is tail first, then queue.
     pub(super) fn tail(&self, partition: PartitionId) -> Option<MutexGuard<'_, Tail>> {
-        self.tails.get(usize::from(partition.get())).map(lock)
+        self.tails.get(usize::from(partition.get())).map(Mutex::lock)
     }
 
     pub(super) fn tails(&self) -> impl Iterator<Item = MutexGuard<'_, Tail>> {
-        self.tails.iter().map(lock)
+        self.tails.iter().map(Mutex::lock)
     }
 }

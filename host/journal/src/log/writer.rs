@@ -12,7 +12,7 @@ use stead_model::LogIndex;
 use super::{
     ApplyQueue, Extent, FullSegment, GroupLocation, SegmentWriter, Tail,
     carried_state::{CarriedState, commits_record},
-    lock, path_of,
+    path_of,
     queue::{GROUP_BYTES_MAX, Group, Shared, WriteKind, WriteRequest},
     segment_writer,
 };
@@ -110,7 +110,7 @@ impl LogWriter {
             return;
         }
         let cause = std::io::Error::other("the writing thread panicked");
-        *lock(&self.shared.failure) = Some(JournalError::io_fatal("write", "the log", &cause));
+        *self.shared.failure.lock() = Some(JournalError::io_fatal("write", "the log", &cause));
         // The same loop now answers every request with the failure.
         let _ = catch_unwind(AssertUnwindSafe(|| self.run()));
     }
@@ -138,7 +138,7 @@ impl LogWriter {
             return StepResult::Blocked;
         }
         let group = self.blocked.take().or_else(|| {
-            let mut queue = lock(&self.shared.queue);
+            let mut queue = self.shared.queue.lock();
             (!queue.requests.is_empty()).then(|| Group::take(&mut queue))
         });
         let Some(group) = group else {
@@ -156,12 +156,12 @@ impl LogWriter {
 
     /// Waits for requests.
     fn wait_for_requests(&mut self) -> Next {
-        let mut queue = lock(&self.shared.queue);
+        let mut queue = self.shared.queue.lock();
         while queue.requests.is_empty() {
             if queue.closing {
                 return Next::Closing;
             }
-            if self.has_marker && lock(&self.shared.full).is_none() {
+            if self.has_marker && self.shared.full.lock().is_none() {
                 self.shared.wake.wait(&mut queue);
                 continue;
             }
@@ -201,7 +201,7 @@ impl LogWriter {
             self.complete(request, location);
         }
         match self.prepare_next_segment() {
-            Ok(()) => *lock(&self.shared.full) = None,
+            Ok(()) => *self.shared.full.lock() = None,
             Err(error) => self.record_error(&error),
         }
         None
@@ -209,8 +209,8 @@ impl LogWriter {
 
     /// Checks a full disk for free space. Appends are refused meanwhile, so no write would notice.
     fn check_free_space(&mut self) {
-        if lock(&self.shared.full).is_some() && self.prepare_next_segment().is_ok() {
-            *lock(&self.shared.full) = None;
+        if self.shared.full.lock().is_some() && self.prepare_next_segment().is_ok() {
+            *self.shared.full.lock() = None;
         }
     }
 
@@ -247,12 +247,12 @@ impl LogWriter {
     }
 
     fn closing(&self) -> bool {
-        lock(&self.shared.queue).closing
+        self.shared.queue.lock().closing
     }
 
     fn record_error(&self, error: &JournalError) {
         let target = if error.is_disk_full() { &self.shared.full } else { &self.shared.failure };
-        let mut recorded = lock(target);
+        let mut recorded = target.lock();
         if recorded.is_none() {
             tracing::error!(%error, "writing the log failed");
         }
@@ -261,7 +261,7 @@ impl LogWriter {
 
     /// Writes a group and syncs it. Returns its location.
     fn write(&mut self, records: &mut [Vec<u8>]) -> Result<GroupLocation, JournalError> {
-        if let Some(failure) = &*lock(&self.shared.failure) {
+        if let Some(failure) = &*self.shared.failure.lock() {
             return Err(failure.clone());
         }
         let bytes = records_bytes(records);
@@ -321,7 +321,7 @@ impl LogWriter {
         match self.create_segment(&header, self.segment_bytes.max(space), &mut carried) {
             Ok(segment) => {
                 if let Some(previous) = previous {
-                    lock(&self.shared.full_segments).push_back(FullSegment {
+                    self.shared.full_segments.lock().push_back(FullSegment {
                         path: previous.path,
                         first_record: previous.first_record,
                         next_record: self.next_record,
@@ -343,7 +343,7 @@ impl LogWriter {
 
     /// The size of all segments.
     fn log_bytes(&self) -> u64 {
-        let full_segments = lock(&self.shared.full_segments);
+        let full_segments = self.shared.full_segments.lock();
         let present = self.segment.as_ref().map_or(0, |segment| segment.bytes_max);
         full_segments.iter().map(|segment| segment.bytes).sum::<u64>() + present
     }
@@ -376,11 +376,11 @@ impl LogWriter {
     /// Writes a marker behind the last group: it proves that the groups before it are durable, and
     /// records the commit indexes.
     fn write_marker(&mut self) {
-        if self.has_marker || lock(&self.shared.failure).is_some() {
+        if self.has_marker || self.shared.failure.lock().is_some() {
             return;
         }
         self.has_marker = true;
-        let commits = lock(&self.shared.queue).take_commits();
+        let commits = self.shared.queue.lock().take_commits();
         let mut records: Vec<Vec<u8>> = commits_record(&commits).into_iter().collect();
         self.carried.commits.extend(commits);
         let Some(segment) = &mut self.segment else { return };

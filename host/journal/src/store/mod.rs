@@ -61,7 +61,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, RwLock};
 use redb::{Durability, ReadableDatabase};
 use stead_model::{Address, Entry, EntryId, LogIndex, PartitionId, Term};
 
@@ -162,10 +162,6 @@ impl Progress {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
-}
-
 /// The directory of the stores.
 pub(crate) fn directory() -> &'static str {
     "partitions"
@@ -207,15 +203,15 @@ impl Store {
             progress: Mutex::default(),
         };
         let (open, state) = store.run(|| store.open_file())?;
-        *lock(&store.progress) = store.run(|| Progress::load(&open, &state))?;
-        *lock(&store.writer) = WriteState::new(state);
-        *store.database_mut() = Some(Arc::new(open));
+        *store.progress.lock() = store.run(|| Progress::load(&open, &state))?;
+        *store.writer.lock() = WriteState::new(state);
+        *store.database.write() = Some(Arc::new(open));
         Ok(store)
     }
 
     /// Replaces this store by the imported one, whose last applied entry must be `expected`.
     pub(crate) fn replace(&self, expected: EntryId) -> Result<(), JournalError> {
-        let mut writer = lock(&self.writer);
+        let mut writer = self.writer.lock();
         if let Some(failure) = self.failure() {
             return Err(failure);
         }
@@ -239,8 +235,8 @@ impl Store {
         }
         let progress = self.run(|| Progress::load(&open, &state))?;
         *writer = WriteState::new(state);
-        *lock(&self.progress) = progress;
-        *self.database_mut() = Some(Arc::new(open));
+        *self.progress.lock() = progress;
+        *self.database.write() = Some(Arc::new(open));
         Ok(())
     }
 
@@ -251,17 +247,17 @@ impl Store {
 
     /// The last applied entry.
     pub(crate) fn applied(&self) -> EntryId {
-        lock(&self.progress).applied
+        self.progress.lock().applied
     }
 
     /// The last entry that is durable in the store.
     pub(crate) fn durable(&self) -> EntryId {
-        lock(&self.progress).durable
+        self.progress.lock().durable
     }
 
     /// The membership by the last applied entry that changed it.
     pub(crate) fn membership(&self) -> Option<AppliedMembership> {
-        lock(&self.progress).membership.clone()
+        self.progress.lock().membership.clone()
     }
 
     /// The size of the file in bytes; 0 if it can't be read.
@@ -271,17 +267,17 @@ impl Store {
 
     /// The number of bytes written since the last checkpoint.
     pub(crate) fn bytes_since_checkpoint(&self) -> u64 {
-        lock(&self.progress).bytes_since_checkpoint
+        self.progress.lock().bytes_since_checkpoint
     }
 
     /// The error that ended the store's service, if any.
     pub(crate) fn failure(&self) -> Option<JournalError> {
-        lock(&self.failure).clone()
+        self.failure.lock().clone()
     }
 
     /// Applies entries in one transaction. Entries that were applied before are skipped.
     pub(crate) fn apply(&self, entries: &[Arc<Entry>]) -> Result<(), JournalError> {
-        self.apply_locked(&mut lock(&self.writer), entries)
+        self.apply_locked(&mut self.writer.lock(), entries)
     }
 
     /// Applies entries like [`Self::apply`]. Returns `None` if a checkpoint is in progress.
@@ -312,7 +308,7 @@ impl Store {
         });
         let (state, bytes, membership) = applied?;
         writer.cached_entities = cached_entities;
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         progress.applied = last_applied(&state);
         progress.membership = membership.or(progress.membership.take());
         progress.bytes_since_checkpoint += bytes;
@@ -324,7 +320,7 @@ impl Store {
     /// Makes all applied entries durable.
     pub(crate) fn checkpoint(&self) -> Result<(), JournalError> {
         // No entry can be applied meanwhile, and the database can't be replaced.
-        let _writer = lock(&self.writer);
+        let _writer = self.writer.lock();
         let open = self.open_database()?;
         let applied = self.applied();
         if self.durable() == applied {
@@ -342,7 +338,7 @@ impl Store {
             Ok(())
         })?;
         open.file.save_checksums();
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         progress.durable = applied;
         progress.bytes_since_checkpoint = 0;
         Ok(())
@@ -356,15 +352,11 @@ impl Store {
 
     /// Closes the file. All later operations fail.
     pub(crate) fn close(&self) {
-        *self.database_mut() = None;
-        let mut failure = lock(&self.failure);
+        *self.database.write() = None;
+        let mut failure = self.failure.lock();
         if failure.is_none() {
             *failure = Some(JournalError::Closed);
         }
-    }
-
-    fn database_mut(&self) -> parking_lot::RwLockWriteGuard<'_, Option<Arc<OpenDatabase>>> {
-        self.database.write()
     }
 
     fn open_database(&self) -> Result<Arc<OpenDatabase>, JournalError> {
@@ -390,7 +382,7 @@ impl Store {
                 JournalError::corrupted(&self.described, "a page", reason)
             }
         };
-        let mut failure = lock(&self.failure);
+        let mut failure = self.failure.lock();
         if failure.is_none() {
             tracing::error!(%error, "a store has failed");
         }

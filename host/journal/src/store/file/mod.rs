@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use redb::StorageBackend;
 use stead_model::PartitionId;
 
@@ -108,10 +108,6 @@ impl StoreFile {
         result
     }
 
-    fn spill(&self) -> MutexGuard<'_, Spill> {
-        self.spill.lock()
-    }
-
     /// Loads the blocks' checksums. Returns whether they belong to the file's present state. If
     /// not, they are learned while the blocks are read, and the caller must check the whole file.
     pub(super) fn load_checksums(&self) -> bool {
@@ -157,7 +153,7 @@ impl StoreFile {
         if !self.lacks_space.load(Ordering::Acquire) {
             return Ok(true);
         }
-        let mut spill = self.spill();
+        let mut spill = self.spill.lock();
         let allocated = self.file.len().and_then(|length| self.file.allocate(length));
         match allocated.and_then(|()| spill.write_to(&*self.file)) {
             Ok(()) => {
@@ -195,7 +191,7 @@ impl StoreFile {
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.file.read(offset, out)?;
         if self.lacks_space.load(Ordering::Acquire) {
-            self.spill().overlay(offset, out);
+            self.spill.lock().overlay(offset, out);
         }
         self.checksums.verify(offset, out)
     }
@@ -203,7 +199,7 @@ impl StoreFile {
     fn set_len(&self, len: u64) -> io::Result<()> {
         if len <= self.file.len()? {
             self.checksums.truncate(len);
-            self.spill().truncate(len);
+            self.spill.lock().truncate(len);
             return self.file.set_len(len);
         }
         // Space is allocated when the file grows, so that later writes don't find the disk full.
@@ -220,7 +216,7 @@ impl StoreFile {
 
     fn sync_data(&self) -> io::Result<()> {
         let is_commit = self.header_written.load(Ordering::Acquire);
-        while !self.retry_allocation()? && is_commit && !self.spill().is_empty() {
+        while !self.retry_allocation()? && is_commit && !self.spill.lock().is_empty() {
             if !self.waits_for_space.load(Ordering::Acquire) || self.disk_space.is_closing() {
                 return Err(io::ErrorKind::StorageFull.into());
             }
@@ -239,7 +235,7 @@ impl StoreFile {
         }
         self.checksums.update(offset, data);
         let spilling = self.lacks_space.load(Ordering::Acquire);
-        let mut spill = spilling.then(|| self.spill());
+        let mut spill = spilling.then(|| self.spill.lock());
         match self.file.write(offset, data) {
             Ok(()) => {
                 if let Some(spill) = &mut spill {
@@ -248,7 +244,7 @@ impl StoreFile {
                 Ok(())
             }
             Err(error) if is_full(&error) => {
-                let mut spill = spill.unwrap_or_else(|| self.spill());
+                let mut spill = spill.unwrap_or_else(|| self.spill.lock());
                 spill.hold(&*self.file, offset, data)?;
                 drop(spill);
                 self.mark_full("write", &error);
