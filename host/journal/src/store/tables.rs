@@ -116,17 +116,6 @@ pub(super) fn effect_key_bytes((term, index, number): EffectKey) -> [u8; 20] {
     bytes
 }
 
-/// Encodes the key of an outcome in a trace.
-pub(super) fn trace_key_bytes((trace, index, position): TraceKey) -> [u8; 28] {
-    let mut bytes = [0; 28];
-    let (front, back) = bytes.split_at_mut(16);
-    front.copy_from_slice(&trace.to_be_bytes());
-    let (middle, back) = back.split_at_mut(8);
-    middle.copy_from_slice(&index.to_be_bytes());
-    back.copy_from_slice(&position.to_be_bytes());
-    bytes
-}
-
 /// Encodes the key of the reply to a message.
 pub(super) fn message_key_bytes((stream, effect): (u32, EffectKey)) -> [u8; 24] {
     let mut bytes = [0; 24];

@@ -3,13 +3,10 @@
 
 use std::ops::Bound;
 
-use redb::{ReadTransaction, WriteTransaction};
+use redb::{Key, ReadTransaction, TableDefinition, TableHandle, Value, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    StoreError,
-    tables::{self, EffectKey, TraceKey},
-};
+use super::{StoreError, tables};
 use crate::format::Bytes;
 
 /// A row in a chunk.
@@ -34,36 +31,31 @@ const COMPLETED_STREAMS: u8 = 11;
 /// The number of tables.
 pub(super) const TABLE_COUNT: u8 = 20;
 
-/// The error for a key that can't be decoded.
-fn invalid_key(table: &'static str) -> StoreError {
-    StoreError::Corrupted {
-        location: format!("table {table}"),
-        reason: "a key can't be decoded".into(),
-    }
-}
-
-fn number(bytes: &[u8], at: usize) -> Option<u64> {
-    Some(u64::from_be_bytes(bytes.get(at..at + 8)?.try_into().ok()?))
-}
-
-fn number_32(bytes: &[u8], at: usize) -> Option<u32> {
-    Some(u32::from_be_bytes(bytes.get(at..at + 4)?.try_into().ok()?))
-}
-
-fn number_128(bytes: &[u8], at: usize) -> Option<u128> {
-    Some(u128::from_be_bytes(bytes.get(at..at + 16)?.try_into().ok()?))
-}
-
-fn effect_key(bytes: &[u8], at: usize) -> Option<EffectKey> {
-    Some((number(bytes, at)?, number(bytes, at + 8)?, number_32(bytes, at + 16)?))
-}
-
-fn trace_key(bytes: &[u8]) -> Option<TraceKey> {
-    Some((number_128(bytes, 0)?, number(bytes, 16)?, number_32(bytes, 24)?))
-}
-
-fn text(bytes: &[u8], at: usize) -> Option<&str> {
-    std::str::from_utf8(bytes.get(at..)?).ok()
+/// The table with a number. The numbers are part of the format.
+fn numbered(table: u8) -> Option<&'static dyn TransferredTable> {
+    Some(match table {
+        STATE => &tables::STATE,
+        1 => &tables::MEMBERSHIP,
+        2 => &tables::ENTITIES,
+        3 => &tables::EVENTS,
+        4 => &tables::SNAPSHOTS,
+        5 => &tables::CALLER_REPLIES,
+        6 => &tables::GENERATED_REPLIES,
+        7 => &tables::EXPIRY,
+        8 => &tables::PURGES,
+        9 => &tables::EFFECTS,
+        MESSAGE_REPLIES => &tables::MESSAGE_REPLIES,
+        COMPLETED_STREAMS => &tables::COMPLETED_STREAMS,
+        12 => &tables::TIMERS,
+        13 => &tables::DUE_TIMERS,
+        14 => &tables::DEAD_LETTERS,
+        15 => &tables::OUTCOMES,
+        16 => &tables::TRACES,
+        17 => &tables::SUBSCRIPTIONS,
+        18 => &tables::BLOCKED_QUEUES,
+        19 => &tables::PARKED_EVENTS,
+        _ => return None,
+    })
 }
 
 /// Reads rows of a table after a key, until they have `bytes_max`. Returns whether more rows
@@ -75,135 +67,17 @@ pub(super) fn read(
     bytes_max: usize,
     rows: &mut Vec<OwnedRow>,
 ) -> Result<bool, StoreError> {
+    let Some(definition) = numbered(table) else { return Ok(false) };
     let mut bytes = 0;
-    macro_rules! read {
-        ($definition:expr, $key:ty, $encode:expr, $decode:expr, $value:expr) => {{
-            let opened = transaction.open_table($definition)?;
-            let start = match after {
-                Some(key) => Bound::Excluded(
-                    $decode(key).ok_or_else(|| invalid_key(stringify!($definition)))?,
-                ),
-                None => Bound::Unbounded,
-            };
-            for row in opened.range::<$key>((start, Bound::Unbounded))? {
-                let (key, value) = row?;
-                let (key, value): (Vec<u8>, Vec<u8>) =
-                    ($encode(key.value()), $value(value.value()));
-                bytes += key.len() + value.len() + 8;
-                rows.push((table, key, value));
-                if bytes >= bytes_max {
-                    return Ok(true);
-                }
-            }
-            Ok(false)
-        }};
+    for row in definition.rows(transaction, after)? {
+        let (key, value) = row?;
+        bytes += key.len() + value.len() + 8;
+        rows.push((table, key, value));
+        if bytes >= bytes_max {
+            return Ok(true);
+        }
     }
-    let value_bytes = |value: &[u8]| value.to_vec();
-    match table {
-        STATE => read!(tables::STATE, (), |()| Vec::new(), |_: &[u8]| Some(()), value_bytes),
-        1 => read!(tables::MEMBERSHIP, (), |()| Vec::new(), |_: &[u8]| Some(()), value_bytes),
-        2 => read!(tables::ENTITIES, &[u8], |key: &[u8]| key.to_vec(), Some, value_bytes),
-        3 => read!(tables::EVENTS, (u64, u64), pair_bytes, pair, value_bytes),
-        4 => read!(tables::SNAPSHOTS, (u64, u64), pair_bytes, pair, value_bytes),
-        5 => read!(
-            tables::CALLER_REPLIES,
-            (u64, &str),
-            |(ordinal, key)| tables::caller_key(ordinal, key),
-            |bytes| Some((number(bytes, 0)?, text(bytes, 8)?)),
-            value_bytes
-        ),
-        6 => read!(
-            tables::GENERATED_REPLIES,
-            (u128, u64),
-            |(id, ordinal)| tables::generated_key(id, ordinal).to_vec(),
-            |bytes| Some((number_128(bytes, 0)?, number(bytes, 16)?)),
-            value_bytes
-        ),
-        7 => read!(
-            tables::EXPIRY,
-            (u64, u64, &str),
-            |(at, ordinal, key): (u64, u64, &str)| {
-                [&at.to_be_bytes()[..], &ordinal.to_be_bytes()[..], key.as_bytes()].concat()
-            },
-            |bytes| Some((number(bytes, 0)?, number(bytes, 8)?, text(bytes, 16)?)),
-            |()| Vec::new()
-        ),
-        8 => read!(
-            tables::PURGES,
-            u64,
-            |key: u64| key.to_be_bytes().to_vec(),
-            |bytes| number(bytes, 0),
-            value_bytes
-        ),
-        9 => read!(
-            tables::EFFECTS,
-            EffectKey,
-            |key| tables::effect_key_bytes(key).to_vec(),
-            |bytes| effect_key(bytes, 0),
-            value_bytes
-        ),
-        MESSAGE_REPLIES => read!(
-            tables::MESSAGE_REPLIES,
-            (u32, EffectKey),
-            |key| tables::message_key_bytes(key).to_vec(),
-            |bytes| number_32(bytes, 0).zip(effect_key(bytes, 4)),
-            value_bytes
-        ),
-        COMPLETED_STREAMS => read!(
-            tables::COMPLETED_STREAMS,
-            u32,
-            |key: u32| key.to_be_bytes().to_vec(),
-            |bytes| number_32(bytes, 0),
-            value_bytes
-        ),
-        12 => read!(
-            tables::TIMERS,
-            (u64, &str),
-            |(ordinal, name)| tables::caller_key(ordinal, name),
-            |bytes| Some((number(bytes, 0)?, text(bytes, 8)?)),
-            value_bytes
-        ),
-        13 => read!(
-            tables::DUE_TIMERS,
-            (u64, u64, &str),
-            |(due, ordinal, name): (u64, u64, &str)| {
-                [&due.to_be_bytes()[..], &ordinal.to_be_bytes()[..], name.as_bytes()].concat()
-            },
-            |bytes| Some((number(bytes, 0)?, number(bytes, 8)?, text(bytes, 16)?)),
-            |()| Vec::new()
-        ),
-        14 => read!(
-            tables::DEAD_LETTERS,
-            EffectKey,
-            |key| tables::effect_key_bytes(key).to_vec(),
-            |bytes| effect_key(bytes, 0),
-            value_bytes
-        ),
-        15 => read!(
-            tables::OUTCOMES,
-            u64,
-            |key: u64| key.to_be_bytes().to_vec(),
-            |bytes| number(bytes, 0),
-            value_bytes
-        ),
-        16 => read!(
-            tables::TRACES,
-            TraceKey,
-            |key| tables::trace_key_bytes(key).to_vec(),
-            trace_key,
-            |()| Vec::new()
-        ),
-        17 => read!(
-            tables::SUBSCRIPTIONS,
-            &str,
-            |key: &str| key.as_bytes().to_vec(),
-            |bytes| text(bytes, 0),
-            value_bytes
-        ),
-        18 => read!(tables::BLOCKED_QUEUES, &[u8], |key: &[u8]| key.to_vec(), Some, value_bytes),
-        19 => read!(tables::PARKED_EVENTS, &[u8], |key: &[u8]| key.to_vec(), Some, value_bytes),
-        _ => Ok(false),
-    }
+    Ok(false)
 }
 
 /// Whether a row tells which messages of other entities were handled.
@@ -211,60 +85,110 @@ pub(super) fn records_handled_message(row: &TransferRow<'_>) -> bool {
     matches!(row.table, MESSAGE_REPLIES | COMPLETED_STREAMS)
 }
 
-fn pair_bytes((a, b): (u64, u64)) -> Vec<u8> {
-    tables::number_pair_key(a, b).to_vec()
-}
-
-fn pair(bytes: &[u8]) -> Option<(u64, u64)> {
-    Some((number(bytes, 0)?, number(bytes, 8)?))
-}
-
 pub(super) fn write(
     transaction: &WriteTransaction,
     row: &TransferRow<'_>,
 ) -> Result<(), StoreError> {
-    let (key, value) = (row.key.0, row.value.0);
-    macro_rules! write {
-        ($definition:expr, $key:expr, $value:expr) => {{
-            let key = $key.ok_or_else(|| invalid_key(stringify!($definition)))?;
-            transaction.open_table($definition)?.insert(key, $value)?;
-        }};
+    let Some(definition) = numbered(row.table) else {
+        let reason = format!("a row belongs to the unknown table {}", row.table);
+        return Err(StoreError::Corrupted { location: "the received rows".into(), reason });
+    };
+    definition.insert(transaction, row)
+}
+
+/// Encoded keys with their values.
+type Rows = Box<dyn Iterator<Item = Result<(Vec<u8>, Vec<u8>), StoreError>>>;
+
+/// A table, whatever the types of its keys and values.
+trait TransferredTable {
+    fn rows(&self, read: &ReadTransaction, after: Option<&[u8]>) -> Result<Rows, StoreError>;
+    fn insert(&self, write: &WriteTransaction, row: &TransferRow<'_>) -> Result<(), StoreError>;
+}
+
+impl<K: Key + Encoding, V: Encoding> TransferredTable for TableDefinition<'static, K, V> {
+    fn rows(&self, read: &ReadTransaction, after: Option<&[u8]>) -> Result<Rows, StoreError> {
+        let after = after.map(|key| decode::<K>(self.name(), key)).transpose()?;
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        Ok(Box::new(read.open_table(*self)?.range::<K::SelfType<'_>>(range)?.map(|row| {
+            let (key, value) = row?;
+            Ok((K::encode(key.value()), V::encode(value.value())))
+        })))
     }
-    match row.table {
-        STATE => write!(tables::STATE, Some(()), value),
-        1 => write!(tables::MEMBERSHIP, Some(()), value),
-        2 => write!(tables::ENTITIES, Some(key), value),
-        3 => write!(tables::EVENTS, pair(key), value),
-        4 => write!(tables::SNAPSHOTS, pair(key), value),
-        5 => write!(tables::CALLER_REPLIES, number(key, 0).zip(text(key, 8)), value),
-        6 => write!(tables::GENERATED_REPLIES, number_128(key, 0).zip(number(key, 16)), value),
-        7 => write!(
-            tables::EXPIRY,
-            number(key, 0).zip(number(key, 8)).zip(text(key, 16)).map(|((at, o), k)| (at, o, k)),
-            ()
-        ),
-        8 => write!(tables::PURGES, number(key, 0), value),
-        9 => write!(tables::EFFECTS, effect_key(key, 0), value),
-        MESSAGE_REPLIES => {
-            write!(tables::MESSAGE_REPLIES, number_32(key, 0).zip(effect_key(key, 4)), value)
-        }
-        COMPLETED_STREAMS => write!(tables::COMPLETED_STREAMS, number_32(key, 0), value),
-        12 => write!(tables::TIMERS, number(key, 0).zip(text(key, 8)), value),
-        13 => write!(
-            tables::DUE_TIMERS,
-            number(key, 0).zip(number(key, 8)).zip(text(key, 16)).map(|((at, o), k)| (at, o, k)),
-            ()
-        ),
-        14 => write!(tables::DEAD_LETTERS, effect_key(key, 0), value),
-        15 => write!(tables::OUTCOMES, number(key, 0), value),
-        16 => write!(tables::TRACES, trace_key(key), ()),
-        17 => write!(tables::SUBSCRIPTIONS, text(key, 0), value),
-        18 => write!(tables::BLOCKED_QUEUES, Some(key), value),
-        19 => write!(tables::PARKED_EVENTS, Some(key), value),
-        other => {
-            let reason = format!("a row belongs to the unknown table {other}");
-            return Err(StoreError::Corrupted { location: "the received rows".into(), reason });
-        }
+
+    fn insert(&self, write: &WriteTransaction, row: &TransferRow<'_>) -> Result<(), StoreError> {
+        let (key, value) =
+            (decode::<K>(self.name(), row.key.0)?, decode::<V>(self.name(), row.value.0)?);
+        write.open_table(*self)?.insert(key, value)?;
+        Ok(())
     }
-    Ok(())
+}
+
+/// Only keys can be invalid: a value is any bytes, or nothing.
+fn decode<'a, T: Encoding>(
+    table: &str,
+    mut bytes: &'a [u8],
+) -> Result<T::SelfType<'a>, StoreError> {
+    T::take(&mut bytes).ok_or_else(|| StoreError::Corrupted {
+        location: format!("table {table}"),
+        reason: "a key can't be decoded".into(),
+    })
+}
+
+/// The encoding of keys and values in a row. Numbers are big-endian, and the parts of a tuple follow each other.
+/// A text or a byte string has no length, so it must be the last part.
+trait Encoding: Value + 'static {
+    fn encode(value: Self::SelfType<'_>) -> Vec<u8>;
+    /// Decodes a value at the start of `bytes`, and advances them.
+    fn take<'a>(bytes: &mut &'a [u8]) -> Option<Self::SelfType<'a>>;
+}
+
+/// Implements [`Encoding`] from the bodies of its two functions.
+macro_rules! encoding {
+    ([$($part:ident),*] $type:ty, |$value:pat_param| $encode:expr, |$bytes:pat_param| $take:expr) => {
+        impl<$($part: Encoding),*> Encoding for $type {
+            fn encode($value: Self::SelfType<'_>) -> Vec<u8> {
+                $encode
+            }
+
+            fn take<'a>($bytes: &mut &'a [u8]) -> Option<Self::SelfType<'a>> {
+                Some($take)
+            }
+        }
+    };
+}
+
+encoding!([](), |()| Vec::new(), |_| ());
+encoding!([] u32, |n| n.to_be_bytes().into(), |bytes| Self::from_be_bytes(take_array(bytes)?));
+encoding!([] u64, |n| n.to_be_bytes().into(), |bytes| Self::from_be_bytes(take_array(bytes)?));
+encoding!([] u128, |n| n.to_be_bytes().into(), |bytes| Self::from_be_bytes(take_array(bytes)?));
+encoding!([] &'static [u8], |value| value.into(), |bytes| std::mem::take(bytes));
+encoding!([] &'static str, |text| text.into(), |bytes| str::from_utf8(std::mem::take(bytes)).ok()?);
+encoding!([A, B](A, B), |(a, b)| [A::encode(a), B::encode(b)].concat(), |bytes| (
+    A::take(bytes)?,
+    B::take(bytes)?
+));
+encoding!(
+    [A, B, C](A, B, C),
+    |(a, b, c)| [A::encode(a), B::encode(b), C::encode(c)].concat(),
+    |bytes| (A::take(bytes)?, B::take(bytes)?, C::take(bytes)?)
+);
+
+fn take_array<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    bytes.split_off(..N)?.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_big_endian_parts_in_order() {
+        let key = (7, (1, 2, 3));
+        assert_eq!(<(u32, tables::EffectKey)>::encode(key), tables::message_key_bytes(key));
+        assert_eq!(<(u128, u64)>::encode((5, 6)), tables::generated_key(5, 6));
+        let bytes = <(u64, &str)>::encode((258, "a"));
+        assert_eq!(bytes, [0, 0, 0, 0, 0, 0, 1, 2, b'a']);
+        assert_eq!(decode::<(u64, &str)>("timers", &bytes).ok(), Some((258, "a")));
+        assert!(decode::<(u64, u64)>("events", &bytes).is_err());
+    }
 }
