@@ -2,6 +2,7 @@
 //!
 //! An [`Interface`] is the part of a type that callers see. [`openapi`] and [`tools`] pass its schemas on.
 //! [`protobuf`], [`clients`] and [`compatibility`] work on a [`Shape`], which is the structure of a schema.
+//! [`Schema`] is the walker on which shapes, and all other readers of schemas, are built.
 //!
 //! Schemas come from guests. They may be invalid, recursive or huge.
 
@@ -15,8 +16,10 @@ mod interface;
 mod names;
 pub mod openapi;
 pub mod protobuf;
+mod schema;
 mod shape;
 pub mod tools;
 
 pub use interface::{Content, Endpoint, Interface};
+pub use schema::Schema;
 pub use shape::{Bounds, Field, Object, Shape};

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::Schema;
+
 /// Deeper parts of a schema count as [`Shape::Any`].
 const DEPTH_MAX: usize = 24;
 /// References can make a schema exponentially larger than its text. What exceeds this multiple counts as [`Shape::Any`].
@@ -74,7 +76,7 @@ impl Shape {
         let text = text.unwrap_or_default();
         let root = serde_json::from_str(text).unwrap_or_default();
         let budget = text.len() * GROWTH_MAX;
-        Parser { root: &root, path: Vec::new(), budget }.shape(&root)
+        Parser { path: Vec::new(), budget }.shape(Schema::new(&root, DEPTH_MAX))
     }
 
     /// The narrowest shape that allows a value.
@@ -163,7 +165,7 @@ impl Bounds {
         self.min <= other.min && other.max <= self.max
     }
 
-    fn of_length(schema: &Value, min: &str, max: &str) -> Self {
+    fn of_length(schema: Schema<'_>, min: &str, max: &str) -> Self {
         Self {
             min: number(schema, min).unwrap_or(0.0),
             max: number(schema, max).unwrap_or(f64::INFINITY),
@@ -171,7 +173,7 @@ impl Bounds {
     }
 
     /// `step` is the distance between an exclusive bound and the next value.
-    fn of_number(schema: &Value, step: f64) -> Self {
+    fn of_number(schema: Schema<'_>, step: f64) -> Self {
         let (min, max) = match schema.get("format").and_then(Value::as_str) {
             Some("int32") => (i32::MIN.into(), i32::MAX.into()),
             Some("uint32") => (0.0, u32::MAX.into()),
@@ -189,12 +191,11 @@ impl Bounds {
     }
 }
 
-fn number(schema: &Value, key: &str) -> Option<f64> {
+fn number(schema: Schema<'_>, key: &str) -> Option<f64> {
     schema.get(key)?.as_f64()
 }
 
 struct Parser<'a> {
-    root: &'a Value,
     /// The schemas that contain the current one.
     path: Vec<&'a Value>,
     /// How many more bytes of the schema may be read.
@@ -202,12 +203,12 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    fn shape(&mut self, schema: &'a Value) -> Shape {
-        let is_recursive = self.path.iter().any(|outer| std::ptr::eq(*outer, schema));
-        if !self.spend("") || is_recursive || self.path.len() >= DEPTH_MAX {
+    fn shape(&mut self, schema: Schema<'a>) -> Shape {
+        let is_recursive = self.path.iter().any(|outer| std::ptr::eq(*outer, schema.value));
+        if !self.spend("") || is_recursive {
             return Shape::Any;
         }
-        self.path.push(schema);
+        self.path.push(schema.value);
         let shape = self.resolve(schema);
         self.path.pop();
         shape
@@ -219,34 +220,29 @@ impl<'a> Parser<'a> {
         self.budget > 0
     }
 
-    fn resolve(&mut self, schema: &'a Value) -> Shape {
-        let list = |key| schema.get(key).and_then(Value::as_array).map(Vec::as_slice);
-        if let Some(reference) = schema.get("$ref").and_then(Value::as_str) {
-            let target = reference.strip_prefix('#').and_then(|pointer| self.root.pointer(pointer));
-            return target.map_or(Shape::Any, |target| self.shape(target));
+    fn resolve(&mut self, schema: Schema<'a>) -> Shape {
+        if let Some(target) = schema.target() {
+            return self.shape(target);
         }
-        if let Some(values) = list("enum").or(schema.get("const").map(std::slice::from_ref)) {
+        if let Some(values) = schema.list("enum").or(schema.get("const").map(std::slice::from_ref))
+        {
             return Shape::union(values.iter().map(|value| match self.spend(&value.to_string()) {
                 true => Shape::of_value(value),
                 false => Shape::Any,
             }));
         }
         let has_fields = schema.get("properties").is_some();
-        match (list("anyOf").or(list("oneOf")), list("allOf"), schema.get("type")) {
-            (Some(parts), None, _) | (None, Some(parts @ [_]), _) if !has_fields => {
-                Shape::union(parts.iter().map(|part| self.shape(part)))
+        match (schema.parts("anyOf").or(schema.parts("oneOf")), schema.parts("allOf")) {
+            (Some(parts), None) if !has_fields => Shape::union(parts.map(|part| self.shape(part))),
+            (None, Some(parts)) if !has_fields && parts.len() == 1 => {
+                Shape::union(parts.map(|part| self.shape(part)))
             }
-            (None, None, Some(name)) => {
-                let names = list("type").unwrap_or(std::slice::from_ref(name));
-                Shape::union(
-                    names.iter().map(|name| self.typed(name.as_str().unwrap_or_default(), schema)),
-                )
-            }
+            (None, None) => Shape::union(schema.type_names().map(|name| self.typed(name, schema))),
             _ => Shape::Any,
         }
     }
 
-    fn typed(&mut self, name: &str, schema: &'a Value) -> Shape {
+    fn typed(&mut self, name: &str, schema: Schema<'a>) -> Shape {
         match name {
             _ if !self.spend(name) => Shape::Any,
             "null" => Shape::Null,
@@ -255,7 +251,7 @@ impl<'a> Parser<'a> {
             "number" => Shape::Number(Bounds::of_number(schema, 0.0)),
             "string" => Shape::String(Bounds::of_length(schema, "minLength", "maxLength")),
             "array" => {
-                let items = schema.get("items").filter(|_| schema.get("prefixItems").is_none());
+                let items = schema.child("items").filter(|_| schema.get("prefixItems").is_none());
                 let item = items.map_or(Shape::Any, |items| self.shape(items));
                 Shape::List(Box::new(item), Bounds::of_length(schema, "minItems", "maxItems"))
             }
@@ -264,10 +260,10 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn object(&mut self, schema: &'a Value) -> Shape {
-        let additional = schema.get("additionalProperties");
-        let is_closed = additional == Some(&Value::Bool(false));
-        let Some(properties) = schema.get("properties").and_then(Value::as_object) else {
+    fn object(&mut self, schema: Schema<'a>) -> Shape {
+        let additional = schema.child("additionalProperties");
+        let is_closed = schema.get("additionalProperties") == Some(&Value::Bool(false));
+        let Some(properties) = schema.properties() else {
             return match is_closed && schema.get("patternProperties").is_none() {
                 true => Shape::Object(Object { fields: BTreeMap::new(), is_closed }),
                 false => {
@@ -282,13 +278,13 @@ impl<'a> Parser<'a> {
         let mut fields = BTreeMap::new();
         for (name, field) in properties {
             self.spend(name);
-            let has_default = field.get("default").is_some();
+            let has_default = field.value.get("default").is_some();
             fields.insert(
                 name.clone(),
                 Field { shape: self.shape(field), is_required: false, has_default },
             );
         }
-        for name in schema.get("required").and_then(Value::as_array).into_iter().flatten() {
+        for name in schema.list("required").unwrap_or_default() {
             self.spend("");
             if let Some(field) = name.as_str().and_then(|name| fields.get_mut(name)) {
                 field.is_required = true;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use serde_json::Value;
+use stead_schemas::Schema;
 
 use super::ArgumentError;
 use crate::json;
@@ -35,11 +36,12 @@ impl Fields {
         let Some(root) = schema.and_then(|text| serde_json::from_str::<Value>(text).ok()) else {
             return Self::default();
         };
-        let mut properties = HashMap::new();
-        collect(&root, &root, &mut properties, DEPTH_MAX, &mut 0);
+        let parts = Schema::new(&root, DEPTH_MAX).flatten(&mut { VISITS_MAX });
+        let properties: HashMap<_, _> =
+            parts.into_iter().filter_map(Schema::properties).flatten().collect();
         let fields = properties.into_iter().map(|(name, schema)| {
             let mut types = ValueTypes::default();
-            types.add(&root, schema, DEPTH_MAX, &mut 0);
+            types.add(schema.with_depth(DEPTH_MAX), &mut { VISITS_MAX });
             (name.to_owned(), types)
         });
         Self(fields.collect())
@@ -70,59 +72,17 @@ impl Fields {
     }
 }
 
-/// Collects the properties of an object schema and its subschemas.
-fn collect<'a>(
-    root: &'a Value,
-    schema: &'a Value,
-    properties: &mut HashMap<&'a str, &'a Value>,
-    depth: usize,
-    visits: &mut usize,
-) {
-    *visits += 1;
-    let Some(depth) = depth.checked_sub(1).filter(|_| *visits <= VISITS_MAX) else { return };
-    if let Some(own) = schema.get("properties").and_then(Value::as_object) {
-        properties.extend(own.iter().map(|(name, schema)| (name.as_str(), schema)));
-    }
-    for schema in subschemas(root, schema) {
-        collect(root, schema, properties, depth, visits);
-    }
-}
-
-/// The schemas that a schema refers to, by `$ref`, `anyOf`, `oneOf` or `allOf`.
-fn subschemas<'a>(root: &'a Value, schema: &'a Value) -> impl Iterator<Item = &'a Value> {
-    let referred = schema
-        .get("$ref")
-        .and_then(Value::as_str)
-        .and_then(|reference| reference.strip_prefix('#'))
-        .and_then(|pointer| root.pointer(pointer));
-    let listed = ["anyOf", "oneOf", "allOf"]
-        .into_iter()
-        .filter_map(|key| schema.get(key)?.as_array())
-        .flatten();
-    referred.into_iter().chain(listed)
-}
-
 impl ValueTypes {
     /// Adds the types that a schema allows. `allOf` is treated like `anyOf`: usually only one of
     /// its parts has a type.
-    fn add(&mut self, root: &Value, schema: &Value, depth: usize, visits: &mut usize) {
-        *visits += 1;
-        let Some(depth) = depth.checked_sub(1).filter(|_| *visits <= VISITS_MAX) else { return };
-        match schema.get("type") {
-            Some(Value::String(name)) => self.allow(name),
-            Some(Value::Array(names)) => {
-                names.iter().filter_map(Value::as_str).for_each(|name| self.allow(name));
+    fn add(&mut self, schema: Schema<'_>, visits: &mut usize) {
+        for part in schema.flatten(visits) {
+            part.type_names().for_each(|name| self.allow(name));
+            let listed = part.list("enum").unwrap_or_default();
+            part.get("const").into_iter().chain(listed).for_each(|value| self.allow_type_of(value));
+            if let Some(items) = part.child("items") {
+                self.items.get_or_insert_default().add(items, visits);
             }
-            _ => {}
-        }
-        let constants = schema.get("const").into_iter();
-        let listed = schema.get("enum").and_then(Value::as_array).into_iter().flatten();
-        constants.chain(listed).for_each(|value| self.allow_type_of(value));
-        if let Some(items) = schema.get("items") {
-            self.items.get_or_insert_default().add(root, items, depth, visits);
-        }
-        for schema in subschemas(root, schema) {
-            self.add(root, schema, depth, visits);
         }
     }
 
