@@ -7,7 +7,10 @@ use http::HeaderMap;
 use stead_auth::VerifiedCaller;
 use stead_model::{EntityType, ViewName};
 
-use super::{Ingress, request, type_table::TypeTable};
+use super::{
+    Ingress,
+    type_table::{TypeTable, reload_types},
+};
 use crate::{bearer_token, problem::Problem, service_errors};
 
 /// How often the permission of a client that follows a stream is checked.
@@ -48,7 +51,7 @@ pub async fn authenticate_reader(
 ) -> Result<Option<VerifiedCaller>, Problem> {
     let mut table = ingress.type_table.get(ingress.service.types());
     if table.entity_type(entity_type.as_str()).is_none() {
-        table = request::reload_types(ingress, &table)?;
+        table = reload_types(ingress, &table)?;
     }
     if table.entity_type(entity_type.as_str()).is_none()
         && ingress.service.versions(entity_type).is_ok()

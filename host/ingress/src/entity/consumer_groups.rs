@@ -7,7 +7,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header::CONTENT_T
 use hyper::body::Incoming;
 use serde::{Deserialize, de::DeserializeOwned};
 use stead_api::{AckIdError, Acknowledgement, LeasedEvent};
-use stead_model::{EntityType, SubscriptionId};
+use stead_model::{Backoff, EntityType, SubscriptionId};
 use tokio::time::Instant;
 
 use super::{Ingress, access::SharedData, ingress_body::IngressBody};
@@ -22,9 +22,8 @@ const COUNT_MAX: usize = 1_000;
 const WAIT_MS_MAX: u64 = 20_000;
 /// A longer reason for a rejection is truncated.
 const REASON_CHARS_MAX: usize = 200;
-/// While a consumer waits, the interval between polls doubles from the first to the second value.
-const POLL_INTERVAL_MIN: Duration = Duration::from_millis(2);
-const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
+/// The intervals between polls while a consumer waits.
+const POLL_INTERVALS: Backoff = Backoff::from_millis(2, 100);
 
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -114,15 +113,14 @@ async fn receive(
             .retry_after_ms(1_000)
     })?;
     let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
-    let mut interval = POLL_INTERVAL_MIN;
+    let mut intervals = POLL_INTERVALS;
     loop {
         let leased = ingress.service.lease_events(group.clone(), request.count).await;
         let is_last = Instant::now() >= deadline || *ingress.phase.borrow() != Phase::Serving;
         if is_last || leased.as_ref().is_ok_and(|events| !events.is_empty()) {
             return leased.map(|events| to_json(&events)).map_err(|error| call_problem(error, &[]));
         }
-        tokio::time::sleep_until((Instant::now() + interval).min(deadline)).await;
-        interval = (interval * 2).min(POLL_INTERVAL_MAX);
+        tokio::time::sleep_until((Instant::now() + intervals.next_delay()).min(deadline)).await;
     }
 }
 

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use http::{HeaderValue, Method, Response, StatusCode, header};
 
-use super::{Ingress, ingress_body::IngressBody, request, target, type_entry::TypeEntry};
+use super::{
+    Ingress, ingress_body::IngressBody, target, type_entry::TypeEntry, type_table::reload_types,
+};
 use crate::problem::Problem;
 
 const PAGE: &str = include_str!("openapi.html");
@@ -31,7 +33,7 @@ pub fn handle(
             .insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(PAGE_POLICY));
         return Ok(page);
     };
-    let table = request::reload_types(ingress, &ingress.type_table.get(ingress.service.types()))?;
+    let table = reload_types(ingress, &ingress.type_table.get(ingress.service.types()))?;
     let json = match path.strip_prefix("/openapi/") {
         None => {
             table.openapi.get_or_init(|| document("Stead", &table.entries().collect::<Vec<_>>()))

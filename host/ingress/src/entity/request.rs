@@ -20,7 +20,7 @@ use super::{
     reply::reply_response,
     target::{self, Target},
     type_entry::{OperationEntry, OperationKind},
-    type_table::TypeTable,
+    type_table::{TypeTable, reload_types},
 };
 use crate::{
     bearer_token,
@@ -187,17 +187,6 @@ fn generate_request_id() -> RequestId {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = TimestampMs(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
     RequestId::generate(now, rand::random())
-}
-
-/// The table for the types that are deployed now. `table` is an earlier one.
-///
-/// # Errors
-/// `503` while this node is still loading the deployed types. `404` would be wrong for a
-/// type that other nodes know.
-pub fn reload_types(ingress: &Ingress, table: &TypeTable) -> Result<Arc<TypeTable>, Problem> {
-    let synced = ingress.service.check_types_synced();
-    synced.map_err(|error| service_errors::call_problem(error, &table.type_names))?;
-    Ok(ingress.type_table.get(ingress.service.types()))
 }
 
 /// `request_id` is the id that the caller knows. The command of an authenticated caller has another id.

@@ -10,6 +10,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use super::{
     Ingress, request, target,
     type_entry::{OperationKind, TypeEntry},
+    type_table::reload_types,
 };
 use crate::problem::Problem;
 
@@ -28,7 +29,7 @@ pub fn find_type(ingress: &Ingress, name: &str) -> Result<Arc<TypeEntry>, Proble
     let table = ingress.type_table.get(ingress.service.types());
     match table.entity_type(name) {
         Some(entry) => Ok(Arc::clone(entry)),
-        None => target::find_type(&*request::reload_types(ingress, &table)?, name).cloned(),
+        None => target::find_type(&*reload_types(ingress, &table)?, name).cloned(),
     }
 }
 

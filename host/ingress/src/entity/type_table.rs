@@ -9,7 +9,8 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use stead_api::DeployedType;
 
-use super::{custom_routes::CustomRoutes, type_entry::TypeEntry};
+use super::{Ingress, custom_routes::CustomRoutes, type_entry::TypeEntry};
+use crate::{problem::Problem, service_errors};
 
 /// The deployed types, as [`TypeService::types`](stead_api::TypeService::types) returns them.
 pub type Types = Arc<Vec<Arc<DeployedType>>>;
@@ -80,4 +81,15 @@ impl TypeTableCache {
         *self.0.write() = Arc::clone(&table);
         table
     }
+}
+
+/// The table for the types that are deployed now. `table` is an earlier one.
+///
+/// # Errors
+/// `503` while this node is still loading the deployed types. `404` would be wrong for a
+/// type that other nodes know.
+pub fn reload_types(ingress: &Ingress, table: &TypeTable) -> Result<Arc<TypeTable>, Problem> {
+    let synced = ingress.service.check_types_synced();
+    synced.map_err(|error| service_errors::call_problem(error, &table.type_names))?;
+    Ok(ingress.type_table.get(ingress.service.types()))
 }

@@ -21,10 +21,9 @@ use super::{
     Ingress,
     headers::IDEMPOTENCY_KEY,
     ingress_body::IngressBody,
-    request,
     translation::{self, Call},
     type_entry::{OperationEntry, TypeEntry},
-    type_table::TypeTable,
+    type_table::{TypeTable, reload_types},
 };
 use crate::problem::Problem;
 
@@ -79,7 +78,7 @@ pub async fn handle(
         Ok(era) => era,
         Err(error) => return Ok(error.response(id, StatusCode::BAD_REQUEST)),
     };
-    let table = request::reload_types(ingress, &ingress.type_table.get(ingress.service.types()))?;
+    let table = reload_types(ingress, &ingress.type_table.get(ingress.service.types()))?;
     match dispatch(ingress, &table, era, &message, &head).await {
         Ok(result) => Ok(json_rpc::result_response(id, era.complete(result))),
         Err(Failure::Rpc(error))
