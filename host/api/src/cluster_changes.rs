@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use stead_model::NodeId;
+use utoipa::ToSchema;
 
 use crate::{BackupRequest, BackupResponse, CallError};
 
@@ -55,7 +56,7 @@ pub enum ClusterChangeError {
 }
 
 /// The result of starting or cancelling a drain.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct DrainResponse {
     /// The node's id, 32 hexadecimal digits.
@@ -69,10 +70,11 @@ pub struct DrainResponse {
 }
 
 /// Names the nodes that are lost for good.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct QuorumRecoveryRequest {
     /// The nodes.
+    #[schema(value_type = Vec<String>)]
     pub lost_nodes: BTreeSet<NodeId>,
     /// Whether to go on without their data. If false, the report says what would happen.
     #[serde(default)]
@@ -80,7 +82,7 @@ pub struct QuorumRecoveryRequest {
 }
 
 /// What a quorum recovery did, or would do.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct QuorumRecoveryReport {
     /// Whether the recovery was carried out. If false, nothing was changed.
@@ -96,7 +98,7 @@ pub struct QuorumRecoveryReport {
 }
 
 /// A partition that continues from its newest remaining replica, or starts empty.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct RecoveredPartition {
     /// The partition.
@@ -115,7 +117,7 @@ pub struct RecoveredPartition {
 }
 
 /// How much of a partition's log a replica has.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ReplicaLog {
     /// The replica's node.
@@ -127,7 +129,7 @@ pub struct ReplicaLog {
 }
 
 /// A partition without a quorum that a recovery doesn't change.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct SkippedPartition {
     /// The partition.
@@ -146,7 +148,7 @@ impl ClusterChangeError {
 }
 
 /// The response to the request to create a cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct CreatedCluster {
     /// The cluster's id.

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use stead_model::TimestampMs;
+use utoipa::ToSchema;
 
 /// The status of a cluster.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ClusterStatus {
     /// The cluster's id, 32 hexadecimal digits. Absent if the node is in no cluster.
@@ -42,7 +43,7 @@ pub struct ClusterStatus {
 }
 
 /// A machine whose loss would stop partitions, because several of their voters run on it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct MachineMajority {
     /// The machine.
@@ -52,7 +53,7 @@ pub struct MachineMajority {
 }
 
 /// A partition that has no quorum, because too many of its voters are unreachable.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct QuorumLoss {
     /// The partition.
@@ -62,11 +63,12 @@ pub struct QuorumLoss {
     /// How many of these voters must return to restore the quorum.
     pub voters_needed: u64,
     /// When the reporting node noticed the loss.
+    #[schema(value_type = u64)]
     pub since: TimestampMs,
 }
 
 /// A replica that is being added. It is a learner until it has caught up.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ReplicaMove {
     /// The partition.
@@ -82,7 +84,7 @@ pub struct ReplicaMove {
 }
 
 /// The liveness of a node, as in SWIM.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeLiveness {
     /// The node responds.
@@ -94,7 +96,7 @@ pub enum NodeLiveness {
 }
 
 /// A node of a cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ClusterNode {
     /// The node's id, 32 hexadecimal digits.
@@ -109,6 +111,7 @@ pub struct ClusterNode {
     /// returns with its old data.
     pub removed: bool,
     /// When the reporting node noticed that this node is unreachable.
+    #[schema(value_type = Option<u64>)]
     pub unreachable_since: Option<TimestampMs>,
     /// The address for other nodes. Absent if gossip doesn't know the node.
     pub peer_address: Option<String>,
@@ -146,7 +149,7 @@ pub struct ClusterNode {
 }
 
 /// A partition of a cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ClusterPartition {
     /// The partition.
@@ -170,7 +173,7 @@ pub struct ClusterPartition {
 }
 
 /// Where placement wants a partition's leader and replicas, and why.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct TargetPlacement {
     /// The node that should lead the partition, once decided.

@@ -8,6 +8,7 @@ use stead_model::{
     ComponentHash, DeployedSubscription, Description, EntityType, EventNames, Manifest,
     SubscriptionControls, SubscriptionId, TimestampMs, TypeVersion, topic,
 };
+use utoipa::ToSchema;
 
 use crate::CallError;
 
@@ -54,23 +55,29 @@ pub trait TypeService {
 }
 
 /// The current deployment of a type.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct DeployedType {
     /// The manifest, which also names the type.
+    #[schema(value_type = Object)]
     pub manifest: Manifest,
     /// The version that this deployment created.
+    #[schema(value_type = u32)]
     pub version: TypeVersion,
     /// The component.
+    #[schema(value_type = String)]
     pub component: ComponentHash,
     /// The component's size in bytes.
     pub component_bytes: u64,
     /// When the version was deployed.
+    #[schema(value_type = u64)]
     pub deployed_at: TimestampMs,
     /// The component's description of itself.
+    #[schema(value_type = Object)]
     pub description: Description,
     /// What operators have decided about the type's subscriptions.
     #[serde(default, skip_serializing_if = "SubscriptionControls::is_empty")]
+    #[schema(value_type = Object)]
     pub subscription_controls: SubscriptionControls,
 }
 
@@ -95,14 +102,17 @@ impl DeployedType {
 }
 
 /// A version of a type.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct VersionInfo {
     /// The version.
+    #[schema(value_type = u32)]
     pub version: TypeVersion,
     /// The component.
+    #[schema(value_type = String)]
     pub component: ComponentHash,
     /// When the version was deployed.
+    #[schema(value_type = u64)]
     pub deployed_at: TimestampMs,
     /// Whether this is the current version.
     pub current: bool,
@@ -112,14 +122,16 @@ pub struct VersionInfo {
 }
 
 /// An uploaded component.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ComponentInfo {
     /// The hash by which the component is deployed.
+    #[schema(value_type = String)]
     pub component: ComponentHash,
     /// The size in bytes.
     pub bytes: u64,
     /// The component's description of itself.
+    #[schema(value_type = Object)]
     pub description: Description,
 }
 

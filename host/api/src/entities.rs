@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use stead_model::{
     Address, EntityId, EntityType, SequenceNumber, TimerFailure, TimestampMs, TraceId, TypeVersion,
 };
+use utoipa::ToSchema;
 
 use crate::{CallError, Cause, EntityTimer, TracedCommand};
 
@@ -117,7 +118,7 @@ pub struct EntitySnapshot {
 }
 
 /// The status of an entity.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct EntityStatus {
     /// The entity.
@@ -127,8 +128,10 @@ pub struct EntityStatus {
     /// Whether the entity is in memory.
     pub active: bool,
     /// The last sequence number; 0 if the entity has no events.
+    #[schema(value_type = u64)]
     pub last_sequence: SequenceNumber,
     /// The sequence number of the latest snapshot.
+    #[schema(value_type = Option<u64>)]
     pub snapshot_sequence: Option<SequenceNumber>,
     /// The number of requests in the entity's mailbox.
     pub queued_requests: u64,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use stead_model::TimestampMs;
+use utoipa::ToSchema;
 
 use crate::ClusterStatus;
 
@@ -28,7 +29,7 @@ pub trait StatusService {
 pub const PRIVATE_DETAIL: &str = "; for example ";
 
 /// The status of a node. Counters start at zero when the node starts.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct NodeStatus {
     /// The node's id, 32 hexadecimal digits.
@@ -40,6 +41,7 @@ pub struct NodeStatus {
     /// Why the node is not ready, and other problems: failed stores, a full disk.
     pub problems: Vec<String>,
     /// When the node started.
+    #[schema(value_type = u64)]
     pub started_at: TimestampMs,
     /// How long recovery took at start, in milliseconds.
     pub recovery_ms: u64,
@@ -96,10 +98,11 @@ pub struct NodeStatus {
 }
 
 /// The counters of a node that explain its throughput. They start at zero when the node starts.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct NodeCounters {
     /// When the node started.
+    #[schema(value_type = u64)]
     pub started_at: TimestampMs,
     /// Commands handled.
     pub commands: u64,

@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use stead_model::{Address, EffectId, EntityType, SubscriptionChange, SubscriptionId, TimestampMs};
+use utoipa::ToSchema;
 
 use crate::{
     Acknowledgement, CallError, DeployError, LeasedEvent, ProblemsBySubscription,
@@ -56,12 +57,13 @@ pub trait SubscriptionService {
 }
 
 /// How far a subscription or webhook has read the events of one partition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct SubscriptionStatus {
     /// The type whose manifest declares it, and its name, as in `customer/orders`.
     pub subscription: String,
     /// The type whose events are sent.
+    #[schema(value_type = String)]
     pub source: EntityType,
     /// The type whose entities get them, or the URL of a webhook.
     pub receiver: String,
@@ -76,11 +78,12 @@ pub struct SubscriptionStatus {
     /// How many events are parked in these queues.
     pub parked: u64,
     /// When the first event was recorded that isn't sent yet. `None` if all are sent.
+    #[schema(value_type = Option<u64>)]
     pub unsent_since: Option<TimestampMs>,
 }
 
 /// A message that isn't sent any more, because its receiver kept failing.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct DeadLetter {
     /// Identifies it among those of the sender.
@@ -96,13 +99,14 @@ pub struct DeadLetter {
     /// How many later events are parked behind it.
     pub parked: u64,
     /// When it became a dead letter.
+    #[schema(value_type = u64)]
     pub since: TimestampMs,
     /// The last error.
     pub reason: String,
 }
 
 /// A subscription in one partition, as the admin API shows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SubscriptionReport {
     /// How far the subscription has read.
     #[serde(flatten)]

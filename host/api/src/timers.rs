@@ -2,14 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 use stead_model::TimestampMs;
+use utoipa::ToSchema;
 
 /// A timer of an entity.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct EntityTimer {
     /// The name, unique within the entity.
     pub name: String,
     /// When the command is due.
+    #[schema(value_type = u64)]
     pub due: TimestampMs,
     /// The interval of a repeating timer, in milliseconds.
     pub every_ms: Option<u64>,
@@ -20,7 +22,7 @@ pub struct EntityTimer {
 }
 
 /// A timer, and how its due command has failed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct TimerReport {
     /// The timer.

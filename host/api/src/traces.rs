@@ -2,11 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 use stead_model::{SequenceNumber, TimestampMs};
+use utoipa::ToSchema;
 
 use crate::EntityTimer;
 
 /// Who sent a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum SenderKind {
     /// A client of the HTTP API.
@@ -20,7 +21,7 @@ pub enum SenderKind {
 }
 
 /// The command that caused an outcome.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Cause {
     /// The command's name.
@@ -36,7 +37,7 @@ pub struct Cause {
 }
 
 /// A command that belongs to a trace, and its outcome.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct TracedCommand {
     /// Identifies the command within the trace.
@@ -48,8 +49,10 @@ pub struct TracedCommand {
     /// The command.
     pub cause: Cause,
     /// When the outcome was recorded.
+    #[schema(value_type = u64)]
     pub recorded_at: TimestampMs,
     /// The sequence number of the first event.
+    #[schema(value_type = u64)]
     pub first_sequence: SequenceNumber,
     /// The names of the events.
     pub events: Vec<String>,
@@ -62,7 +65,7 @@ pub struct TracedCommand {
 }
 
 /// A message or HTTP request without a result.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct PendingRequest {
     /// The address of the receiver, or the URL.

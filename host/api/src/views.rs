@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures::{future::BoxFuture, stream::BoxStream};
 use serde::{Deserialize, Serialize};
 use stead_model::{Address, EntityType, SequenceNumber, ViewName};
+use utoipa::ToSchema;
 
 /// Deploys views, and queries this node's copies.
 pub trait ViewService {
@@ -41,16 +42,19 @@ pub trait ViewService {
 }
 
 /// A node's copy of a view.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ViewStatus {
     /// The name.
+    #[schema(value_type = String)]
     pub name: ViewName,
     /// The version that is queried, or will be once it is built. It grows with each deployment.
+    #[schema(value_type = u64)]
     pub version: SequenceNumber,
     /// Whether the view can be queried.
     pub state: ViewState,
     /// The newer version that is being built, and will replace this one.
+    #[schema(value_type = Option<u64>)]
     pub next_version: Option<SequenceNumber>,
     /// The queries, each with the parameters that its callers must give: `above?least=LEAST`.
     pub queries: Vec<String>,
@@ -75,7 +79,7 @@ pub struct ViewStatus {
 }
 
 /// A field that a statement of a view reads.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SourceField {
     /// The events for which the statement runs, each as `TYPE/EVENT`.
     pub events: Vec<String>,
@@ -86,7 +90,7 @@ pub struct SourceField {
 }
 
 /// Whether a copy of a view can be queried.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ViewState {
     /// The copy is still reading earlier events.

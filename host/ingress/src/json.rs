@@ -5,6 +5,7 @@ use std::fmt;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
+use serde_json::value::RawValue;
 use stead_model::text_encoding::{is_utf16, without_byte_order_mark};
 
 /// Writes one JSON object, field by field.
@@ -41,20 +42,6 @@ impl ObjectWriter {
         self
     }
 
-    /// Adds an entity's bytes: as JSON under `name` if `prefer_json` and they are valid JSON, else
-    /// in base64 under `name-base64`. The object stays on one line.
-    pub fn bytes(&mut self, name: &str, bytes: &[u8], prefer_json: bool) -> &mut Self {
-        if prefer_json && check(bytes).is_ok() {
-            self.name(name);
-            // Valid JSON has line breaks only between tokens, where a space is equivalent.
-            let one_line = bytes.iter().map(|&b| if matches!(b, b'\n' | b'\r') { b' ' } else { b });
-            self.text.extend(one_line);
-            self
-        } else {
-            self.field(&format!("{name}-base64"), &BASE64_STANDARD.encode(bytes))
-        }
-    }
-
     fn name(&mut self, name: &str) {
         if !std::mem::replace(&mut self.is_empty, false) {
             self.text.push(b',');
@@ -68,6 +55,16 @@ impl ObjectWriter {
         self.text.push(b'}');
         self.text
     }
+}
+
+/// An entity's bytes: as JSON on one line if `prefer_json` and they are valid JSON, else in base64.
+pub fn json_or_base64(bytes: &[u8], prefer_json: bool) -> (Option<Box<RawValue>>, Option<String>) {
+    if !prefer_json || check(bytes).is_err() {
+        return (None, Some(BASE64_STANDARD.encode(bytes)));
+    }
+    // Valid JSON has line breaks only between tokens, where a space is equivalent.
+    let one_line = String::from_utf8_lossy(bytes).replace(['\n', '\r'], " ");
+    (Some(RawValue::from_string(one_line).expect("it was checked")), None)
 }
 
 /// Serializes a value.
@@ -184,9 +181,9 @@ mod tests {
 
     #[test]
     fn json_body_is_written_on_one_line() {
-        let mut object = ObjectWriter::new();
-        object.bytes("a", b"{\n\t\"x\\n\": 1\r\n}", true).bytes("b", b"1", false);
-        assert_eq!(object.finish(), b"{\"a\":{ \t\"x\\n\": 1  },\"b-base64\":\"MQ==\"}");
+        let json = json_or_base64(b"{\n\t\"x\\n\": 1\r\n}", true);
+        assert_eq!(to_vec(&json), b"[{ \t\"x\\n\": 1  },null]");
+        assert_eq!(to_vec(&json_or_base64(b"1", false)), b"[null,\"MQ==\"]");
     }
 
     #[test]

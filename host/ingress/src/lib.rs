@@ -30,6 +30,7 @@ mod problem;
 mod query_pairs;
 mod read_your_writes;
 mod request_body;
+mod routes;
 mod server;
 mod server_sent_events;
 mod service_errors;

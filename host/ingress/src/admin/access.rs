@@ -26,14 +26,20 @@ pub fn authenticate(
     }
 }
 
-/// Whether a request can change anything.
-pub fn is_change<B>(request: &Request<B>) -> bool {
+/// Whether a request can change anything. `reads` are the operations that can't.
+///
+/// This precedes routing, so a change with an unknown path or method is refused and audited, too.
+pub fn is_change<B>(request: &Request<B>, reads: &[(Method, String)]) -> bool {
     let segments: Vec<_> = request.uri().path().split('/').collect();
-    match *request.method() {
-        Method::GET | Method::HEAD => false,
-        Method::POST => !matches!(segments.as_slice(), ["", "views", _, "query"] | ["", "backup"]),
-        _ => true,
-    }
+    let matches = |template: &str| {
+        template.split('/').count() == segments.len()
+            && template
+                .split('/')
+                .zip(&segments)
+                .all(|(part, segment)| part.starts_with('{') || part == *segment)
+    };
+    !matches!(*request.method(), Method::GET | Method::HEAD)
+        && !reads.iter().any(|(method, path)| method == request.method() && matches(path))
 }
 
 /// Checks that an operator may make changes.

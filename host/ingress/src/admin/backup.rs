@@ -3,12 +3,19 @@
 use axum::extract::{Request, State};
 
 use super::{
-    AdminState,
+    AdminRoutes, AdminState,
     extract::{AdminResult, read_body},
 };
-use crate::{problem::Problem, service_errors::call_problem};
+use crate::{problem::Problem, routes::routes, service_errors::call_problem};
 
-/// `POST /backup`: the body is a [`BackupRequest`](stead_api::BackupRequest).
+pub fn routes() -> AdminRoutes {
+    routes![read]
+}
+
+/// Reads data for `stead backup`. The body is a `BackupRequest`, encoded with postcard.
+#[utoipa::path(post, path = "/backup",
+    security(("token" = ["read"])), request_body(content_type = "application/octet-stream"),
+    responses((status = 200, content_type = "application/octet-stream")))]
 pub async fn read(State(admin): State<AdminState>, request: Request) -> AdminResult<Vec<u8>> {
     let body = read_body(&admin, request, admin.options.json_bytes_max).await?;
     let request = postcard::from_bytes(&body.bytes).map_err(|_| {

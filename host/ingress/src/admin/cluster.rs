@@ -7,33 +7,43 @@ use axum::{
     extract::{Request, State},
 };
 use http::StatusCode;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use stead_api::{
     ClusterStatus, CreatedCluster, DrainResponse, NodeCounters, QuorumRecoveryReport,
     QuorumRecoveryRequest,
 };
 use stead_model::NodeId;
+use utoipa::ToSchema;
 
 use super::{
-    AdminState,
+    AdminRoutes, AdminState,
     extract::{AdminResult, PathNode, read_json},
 };
-use crate::service_errors;
+use crate::{routes::routes, service_errors::cluster_change_problem};
 
-/// `GET /cluster`: the cluster's status, as this node sees it.
+pub fn routes() -> AdminRoutes {
+    routes![status, create, counters, drain, undrain, recover, set_blocked_nodes]
+}
+
+/// The cluster's status, as this node sees it.
+#[utoipa::path(get, path = "/cluster", responses((status = 200, body = ClusterStatus)))]
 pub async fn status(State(admin): State<AdminState>) -> Json<ClusterStatus> {
     Json(admin.service.cluster_status().await)
 }
 
-/// `GET /cluster/counters`: the counters of all alive nodes, also without a cluster.
-pub async fn counters(
-    State(admin): State<AdminState>,
-) -> Json<BTreeMap<String, Option<NodeCounters>>> {
-    Json(admin.service.counters().await)
+/// A node's counters, or `null` if the node doesn't respond.
+#[derive(Serialize, ToSchema)]
+pub struct Counters(Option<NodeCounters>);
+
+/// The counters of all alive nodes, also without a cluster.
+#[utoipa::path(get, path = "/cluster/counters", responses((status = 200, body = BTreeMap<String, Counters>)))]
+pub async fn counters(State(admin): State<AdminState>) -> Json<BTreeMap<String, Counters>> {
+    let nodes = admin.service.counters().await.into_iter();
+    Json(nodes.map(|(node, counters)| (node, Counters(counters))).collect())
 }
 
 /// Options of a drain.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Drain {
     /// Drain even if too few nodes remain for the target number of replicas.
@@ -41,58 +51,61 @@ struct Drain {
     force: bool,
 }
 
-/// `PUT /cluster/nodes/{node}/drain`: starts to drain a node.
+/// Starts to drain a node.
+#[utoipa::path(put, path = "/cluster/nodes/{node}/drain",
+    request_body = Drain, responses((status = 200, body = DrainResponse)))]
 pub async fn drain(
     State(admin): State<AdminState>,
     PathNode(node): PathNode,
     request: Request,
 ) -> AdminResult<Json<DrainResponse>> {
     let Drain { force } = read_json(&admin, request).await?;
-    admin.service.drain(node, force).await.map(Json).map_err(service_errors::cluster_change_problem)
+    admin.service.drain(node, force).await.map(Json).map_err(cluster_change_problem)
 }
 
-/// `DELETE /cluster/nodes/{node}/drain`: cancels a drain.
+/// Cancels a drain.
+#[utoipa::path(delete, path = "/cluster/nodes/{node}/drain", responses((status = 200, body = DrainResponse)))]
 pub async fn undrain(
     State(admin): State<AdminState>,
     PathNode(node): PathNode,
 ) -> AdminResult<Json<DrainResponse>> {
-    admin.service.undrain(node).await.map(Json).map_err(service_errors::cluster_change_problem)
+    admin.service.undrain(node).await.map(Json).map_err(cluster_change_problem)
 }
 
-/// `POST /cluster/recover`: removes nodes that are lost for good and restores lost quorums, or
+/// Removes nodes that are lost for good and restores lost quorums, or
 /// reports what that would do.
+#[utoipa::path(post, path = "/cluster/recover",
+    request_body = QuorumRecoveryRequest, responses((status = 200, body = QuorumRecoveryReport)))]
 pub async fn recover(
     State(admin): State<AdminState>,
     request: Request,
 ) -> AdminResult<Json<QuorumRecoveryReport>> {
     let wanted: QuorumRecoveryRequest = read_json(&admin, request).await?;
-    admin
-        .service
-        .recover_quorum(wanted)
-        .await
-        .map(Json)
-        .map_err(service_errors::cluster_change_problem)
+    admin.service.recover_quorum(wanted).await.map(Json).map_err(cluster_change_problem)
 }
 
 /// The nodes to block.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct BlockedNodes {
+    #[schema(value_type = Vec<String>)]
     nodes: BTreeSet<NodeId>,
 }
 
-/// `PUT /chaos/blocked-nodes`: blocks all traffic with these nodes, and no others. Refused
+/// Blocks all traffic with these nodes, and no others. Refused
 /// unless the node was started with fault injection.
+#[utoipa::path(put, path = "/chaos/blocked-nodes", request_body = BlockedNodes, responses((status = 204)))]
 pub async fn set_blocked_nodes(
     State(admin): State<AdminState>,
     request: Request,
 ) -> AdminResult<StatusCode> {
     let BlockedNodes { nodes } = read_json(&admin, request).await?;
-    admin.service.set_blocked_nodes(nodes).map_err(service_errors::cluster_change_problem)?;
+    admin.service.set_blocked_nodes(nodes).map_err(cluster_change_problem)?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// `PUT /cluster`.
+/// Lets new nodes create the cluster.
+#[utoipa::path(put, path = "/cluster", responses((status = 200, body = CreatedCluster)))]
 pub async fn create(State(admin): State<AdminState>) -> AdminResult<Json<CreatedCluster>> {
-    admin.service.create_cluster().await.map(Json).map_err(service_errors::cluster_change_problem)
+    admin.service.create_cluster().await.map(Json).map_err(cluster_change_problem)
 }

@@ -8,12 +8,18 @@ use http::StatusCode;
 use stead_api::ComponentInfo;
 
 use super::{
-    AdminState,
+    AdminRoutes, AdminState,
     extract::{AdminResult, read_body},
 };
-use crate::problem::Problem;
+use crate::{problem::Problem, routes::routes};
 
-/// `POST /components`: uploads a component. The body is its Wasm.
+pub fn routes() -> AdminRoutes {
+    routes![upload]
+}
+
+/// Uploads a component. The body is its Wasm.
+#[utoipa::path(post, path = "/components",
+    request_body(content_type = "application/wasm"), responses((status = 201, body = ComponentInfo)))]
 pub async fn upload(
     State(admin): State<AdminState>,
     request: Request,

@@ -7,15 +7,19 @@ use axum::{
 use futures::{StreamExt, TryStreamExt, stream};
 use http::StatusCode;
 use serde::Serialize;
-use serde_json::{Value, json};
 use stead_api::DeadLetter;
 use stead_model::{Address, EffectId, EffectIdError, SubscriptionId};
+use utoipa::ToSchema;
 
 use super::{
-    AdminState,
+    AdminRoutes, AdminState,
     extract::{AdminResult, PathAddress},
 };
-use crate::problem::Problem;
+use crate::{problem::Problem, routes::routes};
+
+pub fn routes() -> AdminRoutes {
+    routes![list, retry_all, retry, drop]
+}
 
 /// The most dead letters in a response.
 const COUNT_MAX: usize = 1_000;
@@ -23,14 +27,15 @@ const COUNT_MAX: usize = 1_000;
 const CONCURRENT_RETRIES: usize = 32;
 
 /// The response to a listing.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct DeadLetterList {
     dead_letters: Vec<DeadLetter>,
     has_more: bool,
 }
 
-/// `GET /dead-letters`: the oldest dead letters of all entities.
+/// The oldest dead letters of all entities.
+#[utoipa::path(get, path = "/dead-letters", responses((status = 200, body = DeadLetterList)))]
 pub async fn list(State(admin): State<AdminState>) -> AdminResult<Json<DeadLetterList>> {
     oldest(&admin, None).await.map(Json)
 }
@@ -46,11 +51,19 @@ async fn oldest(
     Ok(DeadLetterList { dead_letters, has_more })
 }
 
-/// `POST /subscriptions/{type}/{name}/retry`: sends the dead letters of a subscription again.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Retried {
+    has_more: bool,
+    retried: usize,
+}
+
+/// Sends the dead letters of a subscription again.
+#[utoipa::path(post, path = "/subscriptions/{type}/{name}/retry", responses((status = 200, body = Retried)))]
 pub async fn retry_all(
     State(admin): State<AdminState>,
     Path((entity_type, name)): Path<(String, String)>,
-) -> AdminResult<Json<Value>> {
+) -> AdminResult<Json<Retried>> {
     let of = SubscriptionId::from(format!("{entity_type}/{name}").as_str());
     let DeadLetterList { dead_letters: letters, has_more } = oldest(&admin, Some(of)).await?;
     let retries: Vec<_> = letters
@@ -66,23 +79,25 @@ pub async fn retry_all(
     let results = stream::iter(retries).buffer_unordered(CONCURRENT_RETRIES).try_collect().await;
     let results: Vec<bool> = results.map_err(|error| admin.call_problem(error))?;
     let retried = results.into_iter().filter(|existed| *existed).count();
-    Ok(Json(json!({ "retried": retried, "has-more": has_more })))
+    Ok(Json(Retried { has_more, retried }))
 }
 
-/// `POST /entities/{type}/{id}/dead-letters/{letter}/retry`: sends a message of the entity again.
+/// Sends a message of the entity again.
+#[utoipa::path(post, path = "/entities/{type}/{id}/dead-letters/{letter}/retry", responses((status = 204)))]
 pub async fn retry(
     State(admin): State<AdminState>,
     PathAddress(from): PathAddress,
-    Path((_, _, letter)): Path<(String, String, String)>,
+    Path((_type, _id, letter)): Path<(String, String, String)>,
 ) -> AdminResult<StatusCode> {
     resolve(&admin, from, &letter, true).await
 }
 
-/// `DELETE /entities/{type}/{id}/dead-letters/{letter}`: drops a message of the entity.
+/// Drops a message of the entity.
+#[utoipa::path(delete, path = "/entities/{type}/{id}/dead-letters/{letter}", responses((status = 204)))]
 pub async fn drop(
     State(admin): State<AdminState>,
     PathAddress(from): PathAddress,
-    Path((_, _, letter)): Path<(String, String, String)>,
+    Path((_type, _id, letter)): Path<(String, String, String)>,
 ) -> AdminResult<StatusCode> {
     resolve(&admin, from, &letter, false).await
 }

@@ -12,12 +12,16 @@ use axum::{
 use bytes::Bytes;
 use futures::{Stream, stream};
 use http::{StatusCode, header::CONTENT_TYPE};
+use serde::Serialize;
 use stead_api::CallError;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
 use super::{AdminInner, AdminState, extract::AdminResult};
 use crate::{
-    json::ObjectWriter, problem::Problem, server::Phase, server_sent_events::NO_BUFFERING,
+    json::{self, ObjectWriter},
+    problem::Problem,
+    server::Phase,
+    server_sent_events::NO_BUFFERING,
 };
 
 /// Events that a client follows.
@@ -29,7 +33,12 @@ pub trait EventSource: Send + 'static {
     ) -> impl Future<Output = Result<Vec<u8>, CallError>> + Send;
 
     /// Waits until there may be more events.
-    fn wait(&self, admin: &AdminInner) -> impl Future<Output = ()> + Send;
+    fn wait(&mut self, admin: &AdminInner) -> impl Future<Output = ()> + Send;
+}
+
+/// Writes each event on a line.
+pub fn to_lines(events: impl IntoIterator<Item = impl Serialize>) -> Vec<u8> {
+    events.into_iter().flat_map(|event| json::to_vec(&event).into_iter().chain(*b"\n")).collect()
 }
 
 /// Streams events until the client disconnects or the server stops.

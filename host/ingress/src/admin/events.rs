@@ -3,20 +3,28 @@
 use std::collections::HashSet;
 
 use axum::{
+    Json,
     extract::State,
     response::{IntoResponse, Response},
 };
-use http::header::CONTENT_TYPE;
-use serde::Deserialize;
-use stead_api::{CallError, EventPage, StoredEvent};
-use stead_model::{Address, EntityType, SequenceNumber, is_json, media_type};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use stead_api::{CallError, Cause, StoredEvent};
+use stead_model::{
+    Address, EntityType, SequenceNumber, TimestampMs, TypeVersion, is_json, media_type,
+};
+use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    AdminInner, AdminState,
+    AdminInner, AdminRoutes, AdminState,
     event_stream::{self, EventSource},
     extract::{AdminResult, PathAddress, QueryParameters},
 };
-use crate::{json::ObjectWriter, problem::Problem};
+use crate::{json::json_or_base64, problem::Problem, routes::routes};
+
+pub fn routes() -> AdminRoutes {
+    routes![list]
+}
 
 /// The page size if the request has no `limit`.
 const PAGE_SIZE_DEFAULT: usize = 100;
@@ -26,10 +34,13 @@ const PAGE_SIZE_MAX: usize = 1_000;
 const FOLLOWED_MAX: usize = 100;
 
 /// The range of events that a request selects.
-#[derive(Deserialize)]
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub struct Selection {
+    /// The first sequence number.
     from: Option<u64>,
+    /// The last sequence number.
     to: Option<u64>,
     limit: Option<usize>,
     /// Whether to stream events as they are recorded, instead of returning a page.
@@ -37,7 +48,43 @@ pub struct Selection {
     follow: bool,
 }
 
-/// `GET /entities/{type}/{id}/events`.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+struct EventList {
+    address: String,
+    #[schema(value_type = u64)]
+    last_sequence: SequenceNumber,
+    #[schema(value_type = u64)]
+    first_stored: SequenceNumber,
+    #[schema(value_type = u64)]
+    deleted_through: SequenceNumber,
+    events: Vec<Event>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Event {
+    #[schema(value_type = u64)]
+    sequence: SequenceNumber,
+    name: String,
+    #[schema(value_type = u64)]
+    recorded_at: TimestampMs,
+    #[schema(value_type = u32)]
+    version: TypeVersion,
+    cause: Option<Cause>,
+    /// The body, if it is JSON.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    body: Option<Box<RawValue>>,
+    /// The body, if it isn't JSON.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body_base64: Option<String>,
+}
+
+/// A page of an entity's events, or with `follow` a stream of them.
+#[utoipa::path(get, path = "/entities/{type}/{id}/events",
+    params(Selection),
+    responses((status = 200, content((EventList = "application/json"), (Event = "application/x-ndjson")))))]
 pub async fn list(
     State(admin): State<AdminState>,
     PathAddress(address): PathAddress,
@@ -57,8 +104,15 @@ pub async fn list(
     let limit = selection.limit.unwrap_or(PAGE_SIZE_DEFAULT).min(PAGE_SIZE_MAX);
     let page = admin.service.events(address.clone(), range, limit).await;
     let page = page.map_err(|error| admin.call_problem(error))?;
-    let json = page_json(&EventWriter::new(&admin, &address.entity_type), &address, &page);
-    Ok(([(CONTENT_TYPE, "application/json")], json).into_response())
+    let writer = EventWriter::new(&admin, &address.entity_type);
+    let list = EventList {
+        address: address.to_string(),
+        last_sequence: page.last_sequence,
+        first_stored: page.first_stored,
+        deleted_through: page.deleted_through,
+        events: page.events.into_iter().map(|event| writer.write(event)).collect(),
+    };
+    Ok(Json(list).into_response())
 }
 
 /// The events of an entity, for a client that follows them.
@@ -72,38 +126,15 @@ impl EventSource for EntityEvents {
     async fn read(&mut self, admin: &AdminInner) -> Result<Vec<u8>, CallError> {
         let range = self.next..=u64::MAX;
         let page = admin.service.events(self.address.clone(), range, FOLLOWED_MAX).await?;
-        let (writer, mut lines) = (EventWriter::new(admin, &self.address.entity_type), Vec::new());
-        for event in page.events {
-            lines.extend(writer.write(&event));
-            lines.push(b'\n');
-            self.next = event.sequence.next().get();
-        }
-        Ok(lines)
+        self.next = page.events.last().map_or(self.next, |event| event.sequence.next().get());
+        let writer = EventWriter::new(admin, &self.address.entity_type);
+        Ok(event_stream::to_lines(page.events.into_iter().map(|event| writer.write(event))))
     }
 
-    async fn wait(&self, admin: &AdminInner) {
+    async fn wait(&mut self, admin: &AdminInner) {
         let after = SequenceNumber(self.next.saturating_sub(1));
         admin.service.wait_for_events(self.address.clone(), after).await;
     }
-}
-
-fn page_json(writer: &EventWriter, address: &Address, page: &EventPage) -> Vec<u8> {
-    let mut events = vec![b'['];
-    for (index, event) in page.events.iter().enumerate() {
-        if index > 0 {
-            events.push(b',');
-        }
-        events.extend(writer.write(event));
-    }
-    events.push(b']');
-    let mut object = ObjectWriter::new();
-    object
-        .field("address", &address.to_string())
-        .field("last-sequence", &page.last_sequence)
-        .field("first-stored", &page.first_stored)
-        .field("deleted-through", &page.deleted_through)
-        .raw("events", &events);
-    object.finish()
 }
 
 /// Writes events as JSON objects. An event's data is written as JSON, unless the type's
@@ -121,21 +152,9 @@ impl EventWriter {
         Self { binary_kinds: binary_kinds.map(|kind| kind.name.clone()).collect() }
     }
 
-    /// Writes an event. The object has no line breaks.
-    pub(super) fn write(&self, event: &StoredEvent) -> Vec<u8> {
-        let mut object = ObjectWriter::new();
-        self.write_fields(event, &mut object);
-        object.finish()
-    }
-
-    /// Writes the fields of an event.
-    pub(super) fn write_fields(&self, event: &StoredEvent, object: &mut ObjectWriter) {
-        object
-            .field("sequence", &event.sequence)
-            .field("name", &event.name)
-            .field("recorded-at", &event.recorded_at)
-            .field("version", &event.version)
-            .field("cause", &event.cause)
-            .bytes("body", &event.body, !self.binary_kinds.contains(&event.name));
+    pub(super) fn write(&self, event: StoredEvent) -> Event {
+        let StoredEvent { sequence, name, recorded_at, version, body, cause } = event;
+        let (body, body_base64) = json_or_base64(&body, !self.binary_kinds.contains(&name));
+        Event { sequence, name, recorded_at, version, cause, body, body_base64 }
     }
 }

@@ -7,25 +7,30 @@ use std::{
 };
 
 use axum::{
+    Json,
     extract::{Path, State},
     response::{IntoResponse, Response},
 };
-use http::{StatusCode, header::CONTENT_TYPE};
-use serde::Deserialize;
-use stead_api::{CallError, FeedEvent, FeedPage};
+use http::StatusCode;
+use serde::{Deserialize, Serialize};
+use stead_api::{CallError, FeedEvent};
 use stead_feed::{Cursor, Feed, FeedError, FollowedPage, Follower};
 use stead_model::{
     AddressError, Backoff, EntityType, Event, FeedPosition, FeedPositionError, PartitionId,
 };
-use tokio::sync::Mutex;
+use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    AdminInner, AdminState,
+    AdminInner, AdminRoutes, AdminState,
     event_stream::{self, EventSource},
-    events::EventWriter,
+    events::{self, EventWriter},
     extract::{AdminResult, QueryParameters},
 };
-use crate::{json::ObjectWriter, problem::Problem};
+use crate::{problem::Problem, routes::routes};
+
+pub fn routes() -> AdminRoutes {
+    routes![list]
+}
 
 /// The page size if the request has no `limit`.
 const PAGE_SIZE_DEFAULT: u64 = 100;
@@ -37,9 +42,11 @@ const FOLLOWED_BYTES_MAX: u64 = 1 << 20;
 const RETRY: Backoff = Backoff::from_millis(200, 200);
 
 /// The events that a request selects.
-#[derive(Deserialize)]
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
 pub struct Selection {
+    /// The position of the last event that the client has.
     after: Option<String>,
     /// The names of types, separated by commas.
     types: Option<String>,
@@ -52,7 +59,26 @@ pub struct Selection {
     deletions: bool,
 }
 
-/// `GET /partitions/{partition}/events`.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+struct FeedList {
+    position: String,
+    is_last: bool,
+    events: Vec<FeedEntry>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct FeedEntry {
+    position: String,
+    entity: String,
+    #[serde(flatten)]
+    event: events::Event,
+}
+
+/// A page of a partition's feed, or with `follow` a stream of its events.
+#[utoipa::path(get, path = "/partitions/{partition}/events",
+    params(Selection),
+    responses((status = 200, content((FeedList = "application/json"), (FeedEntry = "application/x-ndjson")))))]
 pub async fn list(
     State(admin): State<AdminState>,
     Path(partition): Path<String>,
@@ -84,13 +110,21 @@ pub async fn list(
         return event_stream::follow(admin, followed).await;
     }
     let page = feed.page(partition, after).await.map_err(|error| feed_problem(&admin, error))?;
-    let json = page_json(&admin, &select(page, selection.deletions));
-    Ok(([(CONTENT_TYPE, "application/json")], json).into_response())
+    let (position, is_last) = (page.position.to_string(), page.is_last);
+    let events = entries(&admin, page.events, selection.deletions);
+    Ok(Json(FeedList { position, is_last, events }).into_response())
 }
 
-fn select(mut page: FeedPage, has_deletions: bool) -> FeedPage {
-    page.events.retain(|event| has_deletions || event.event.name != Event::DELETED);
-    page
+fn entries(admin: &AdminInner, mut events: Vec<FeedEvent>, has_deletions: bool) -> Vec<FeedEntry> {
+    events.retain(|event| has_deletions || event.event.name != Event::DELETED);
+    let mut writers = BTreeMap::new();
+    let entry = |FeedEvent { position, address, event }| {
+        let entity = address.to_string();
+        let writer =
+            writers.entry(address.entity_type).or_insert_with_key(|of| EventWriter::new(admin, of));
+        FeedEntry { position: position.to_string(), entity, event: writer.write(event) }
+    };
+    events.into_iter().map(entry).collect()
 }
 
 fn position(text: Option<&str>) -> AdminResult<FeedPosition> {
@@ -122,55 +156,9 @@ fn feed_problem(admin: &AdminInner, error: FeedError) -> Problem {
     Problem::new(StatusCode::GONE, "position-lost", detail)
 }
 
-fn page_json(admin: &AdminInner, page: &FeedPage) -> Vec<u8> {
-    let (mut writer, mut events) = (FeedWriter::new(admin), vec![b'[']);
-    for (nth, event) in page.events.iter().enumerate() {
-        if nth > 0 {
-            events.push(b',');
-        }
-        events.extend(writer.write(event));
-    }
-    events.push(b']');
-    let mut object = ObjectWriter::new();
-    object
-        .field("position", &page.position.to_string())
-        .field("is-last", &page.is_last)
-        .raw("events", &events);
-    object.finish()
-}
-
-/// Writes events of several types as JSON objects.
-struct FeedWriter<'a> {
-    admin: &'a AdminInner,
-    writers: BTreeMap<EntityType, EventWriter>,
-}
-
-impl<'a> FeedWriter<'a> {
-    fn new(admin: &'a AdminInner) -> Self {
-        Self { admin, writers: BTreeMap::new() }
-    }
-
-    fn write(&mut self, event: &FeedEvent) -> Vec<u8> {
-        let entity_type = &event.address.entity_type;
-        let writer = self.writers.entry(entity_type.clone());
-        let writer = writer.or_insert_with(|| EventWriter::new(self.admin, entity_type));
-        let mut object = ObjectWriter::new();
-        object
-            .field("position", &event.position.to_string())
-            .field("entity", &event.address.to_string());
-        writer.write_fields(&event.event, &mut object);
-        object.finish()
-    }
-}
-
 /// A feed that a client follows.
 struct FollowedFeed {
-    /// In a mutex, because [`EventSource::wait`] has only a shared reference.
-    reads: Mutex<Reads>,
     has_deletions: bool,
-}
-
-struct Reads {
     follower: Follower,
     /// What the client gets next.
     next: Option<Result<FollowedPage, FeedError>>,
@@ -185,38 +173,33 @@ impl FollowedFeed {
         let feed = Feed { bytes_max, confirms_end: false, read_delay, retry: RETRY, ..feed };
         let mut follower = feed.follow(cursor).expect("the route has checked the partition");
         let next = Some(Ok(follower.next_attempt().await?));
-        Ok(Self { reads: Mutex::new(Reads { follower, next, has_failed: false }), has_deletions })
+        Ok(Self { has_deletions, follower, next, has_failed: false })
     }
 }
 
 impl EventSource for FollowedFeed {
     async fn read(&mut self, admin: &AdminInner) -> Result<Vec<u8>, CallError> {
-        let page = match self.reads.get_mut().next.take() {
+        let page = match self.next.take() {
             None => return Ok(Vec::new()),
-            Some(Ok(read)) => select(read.page, self.has_deletions),
+            Some(Ok(read)) => read.page,
             Some(Err(FeedError::Unavailable(error))) => return Err(error),
             Some(Err(FeedError::Lost(_))) => {
                 return Err(CallError::unavailable("the last event was lost with a quorum"));
             }
         };
-        if page.events.is_empty() && !page.is_last {
+        let events = entries(admin, page.events, self.has_deletions);
+        if events.is_empty() && !page.is_last {
             // A heartbeat, because the search for matching events may take long.
             return Ok(b"\n".to_vec());
         }
-        let (mut writer, mut lines) = (FeedWriter::new(admin), Vec::new());
-        for event in &page.events {
-            lines.extend(writer.write(event));
-            lines.push(b'\n');
-        }
-        Ok(lines)
+        Ok(event_stream::to_lines(events))
     }
 
-    async fn wait(&self, _: &AdminInner) {
-        let reads = &mut *self.reads.lock().await;
-        let read = reads.follower.next_attempt().await;
+    async fn wait(&mut self, _: &AdminInner) {
+        let read = self.follower.next_attempt().await;
         let has_failed = matches!(read, Err(FeedError::Unavailable(_)));
         // A failure is reported if it persists.
-        reads.next = (!has_failed || reads.has_failed).then_some(read);
-        reads.has_failed = has_failed;
+        self.next = (!has_failed || self.has_failed).then_some(read);
+        self.has_failed = has_failed;
     }
 }

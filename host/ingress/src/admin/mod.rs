@@ -1,4 +1,8 @@
-//! The admin API. Each file has the handlers of one resource.
+//! The admin API. Each subject's file has its handlers, their descriptions, and the list of its routes.
+//!
+//! The router, the OpenAPI description, the roles and the response to an unknown path all follow from those.
+//! A `GET` needs the role `read`. Other methods need `operate` and are audited, unless the handler's
+//! description says `security(("token" = ["read"]))`.
 //!
 //! It is an ordinary axum router, because speed doesn't matter here.
 
@@ -13,6 +17,7 @@ mod event_stream;
 mod events;
 mod extract;
 mod feeds;
+mod openapi;
 mod reader_warnings;
 mod snapshots;
 mod status;
@@ -26,18 +31,17 @@ use std::{future::Future, net::IpAddr, sync::Arc};
 
 use axum::{
     Router,
-    body::Body,
-    body::HttpBody as _,
-    extract::Request as AxumRequest,
+    body::{Body, HttpBody as _},
+    extract::State,
     response::IntoResponse as _,
-    routing::{delete, get, post, put},
 };
 use futures::{StreamExt as _, future::BoxFuture};
-use http::{Request, Response, StatusCode};
+use http::{Method, Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use stead_api::Service;
 use tokio::sync::{Semaphore, watch};
 use tower::ServiceExt;
+use utoipa_axum::router::OpenApiRouter;
 
 use crate::{
     AdminOptions, ConnectionCounts, monitoring,
@@ -72,14 +76,18 @@ fn serve<'a>(
         let (phase, seen) = watch::channel(Phase::Serving);
 
         let handler = async {
-            let admin = AdminState(Arc::new(AdminInner {
-                service: service.await,
+            let service = service.await;
+            let (router, handlers) = routes(Arc::clone(&service)).split_for_parts();
+            let admin = Arc::new(AdminInner {
+                service,
+                description: openapi::Description::new(&handlers),
                 body_budget: BodyBudget::new(&options.bodies),
                 followers: Arc::new(Semaphore::new(options.followers_max)),
                 options,
                 phase: seen,
-            }));
-            Arc::new(AdminHandler { router: router(admin.clone()), admin })
+            });
+            let router = router.fallback(unknown_route).method_not_allowed_fallback(wrong_method);
+            Arc::new(AdminHandler { router: router.with_state(Arc::clone(&admin)), admin })
         };
         server::serve_with_startup(
             listener,
@@ -96,23 +104,15 @@ fn serve<'a>(
 /// The state that all handlers share.
 struct AdminInner {
     service: Arc<dyn Service>,
+    description: openapi::Description,
     body_budget: Arc<BodyBudget>,
     followers: Arc<Semaphore>,
     options: AdminOptions,
     phase: watch::Receiver<Phase>,
 }
 
-/// A handle to the shared state.
-#[derive(Clone)]
-struct AdminState(Arc<AdminInner>);
-
-impl std::ops::Deref for AdminState {
-    type Target = AdminInner;
-
-    fn deref(&self) -> &AdminInner {
-        &self.0
-    }
-}
+type AdminState = Arc<AdminInner>;
+type AdminRoutes = OpenApiRouter<AdminState>;
 
 impl AdminInner {
     /// The names of the deployed types, to be listed in the response to an unknown type.
@@ -122,89 +122,34 @@ impl AdminInner {
     }
 }
 
-fn router(admin: AdminState) -> Router {
-    monitoring::routes(Arc::clone(&admin.service))
-        .route("/status", get(status::show))
-        .route("/cluster", get(cluster::status).put(cluster::create))
-        .route("/cluster/counters", get(cluster::counters))
-        .route("/cluster/nodes/{node}/drain", put(cluster::drain).delete(cluster::undrain))
-        .route("/cluster/recover", post(cluster::recover))
-        .route("/chaos/blocked-nodes", put(cluster::set_blocked_nodes))
-        .route("/backup", post(backup::read))
-        .route("/components", post(components::upload))
-        .route("/types", get(types::list))
-        .route("/types/{type}", get(types::show).put(types::deploy).delete(types::undeploy))
-        .route("/types/{type}/versions", get(types::versions))
-        .route("/types/{type}/rollback", post(types::rollback))
-        .route("/types/{type}/entities", get(entities::list))
-        .route("/entities/{type}/{id}", get(entities::show))
-        .route("/entities/{type}/{id}/events", get(events::list))
-        .route(
-            "/entities/{type}/{id}/snapshot",
-            get(snapshots::show).post(snapshots::take).delete(snapshots::discard),
-        )
-        .route("/partitions/{partition}/events", get(feeds::list))
-        .route("/traces/{id}", get(traces::show))
-        .route("/dead-letters", get(dead_letters::list))
-        .route("/entities/{type}/{id}/dead-letters/{letter}", delete(dead_letters::drop))
-        .route("/entities/{type}/{id}/dead-letters/{letter}/retry", post(dead_letters::retry))
-        .route("/entities/{type}/{id}/timers", get(timers::list))
-        .route("/entities/{type}/{id}/timers/{name}", delete(timers::cancel))
-        .route("/subscriptions", get(subscriptions::list))
-        .route("/subscriptions/{type}/{name}/{change}", post(subscriptions::change))
-        .route("/subscriptions/{type}/{name}/retry", post(dead_letters::retry_all))
-        .route("/views", get(views::list))
-        .route("/views/{view}", put(views::deploy).delete(views::delete))
-        .route("/views/{view}/query", post(views::query))
-        .fallback(unknown_route)
-        .method_not_allowed_fallback(wrong_method)
-        .with_state(admin)
+fn routes(service: Arc<dyn Service>) -> AdminRoutes {
+    monitoring::routes(service)
+        .merge(status::routes())
+        .merge(cluster::routes())
+        .merge(backup::routes())
+        .merge(components::routes())
+        .merge(types::routes())
+        .merge(entities::routes())
+        .merge(events::routes())
+        .merge(snapshots::routes())
+        .merge(feeds::routes())
+        .merge(traces::routes())
+        .merge(timers::routes())
+        .merge(dead_letters::routes())
+        .merge(subscriptions::routes())
+        .merge(views::routes())
+        .merge(openapi::routes())
 }
 
-async fn unknown_route(uri: http::Uri) -> Problem {
+async fn unknown_route(State(admin): State<AdminState>, uri: Uri) -> Problem {
     let problem =
         Problem::new(StatusCode::NOT_FOUND, "unknown-route", "nothing is served at this path")
-            .with(
-                "known",
-                &[
-                    "GET /healthz",
-                    "GET /readyz",
-                    "GET /metrics",
-                    "GET /status",
-                    "GET, PUT /cluster",
-                    "GET /cluster/counters",
-                    "PUT, DELETE /cluster/nodes/{node}/drain",
-                    "POST /cluster/recover",
-                    "PUT /chaos/blocked-nodes",
-                    "POST /backup",
-                    "POST /components",
-                    "GET /types",
-                    "GET, PUT, DELETE /types/{type}",
-                    "GET /types/{type}/versions",
-                    "POST /types/{type}/rollback",
-                    "GET /types/{type}/entities",
-                    "GET /entities/{type}/{id}",
-                    "GET /entities/{type}/{id}/events",
-                    "GET, POST, DELETE /entities/{type}/{id}/snapshot",
-                    "GET /entities/{type}/{id}/timers",
-                    "GET /partitions/{partition}/events",
-                    "GET /traces/{id}",
-                    "GET /dead-letters",
-                    "DELETE /entities/{type}/{id}/dead-letters/{letter}",
-                    "POST /entities/{type}/{id}/dead-letters/{letter}/retry",
-                    "DELETE /entities/{type}/{id}/timers/{name}",
-                    "GET /subscriptions",
-                    "POST /subscriptions/{type}/{name}/{pause, resume, reset, skip or retry}",
-                    "GET /views",
-                    "PUT, DELETE /views/{view}",
-                    "POST /views/{view}/query",
-                ],
-            );
+            .with("known", &admin.description.routes);
     if has_trailing_slash(uri.path()) { problem.noting_trailing_slash() } else { problem }
 }
 
-async fn wrong_method(request: AxumRequest) -> Problem {
-    let detail = format!("{} is not supported here; see the header Allow", request.method());
+async fn wrong_method(method: Method) -> Problem {
+    let detail = format!("{method} is not supported here; see the header Allow");
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", detail)
 }
 
@@ -228,7 +173,7 @@ impl Handler for AdminHandler {
             Ok(operator) => operator,
             Err(problem) => return problem.into_response(),
         };
-        if !access::is_change(&request) {
+        if !access::is_change(&request, &self.admin.description.reads) {
             return self
                 .route(request)
                 .await

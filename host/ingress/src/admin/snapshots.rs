@@ -1,32 +1,57 @@
 //! An entity's snapshots.
 
-use axum::{
-    extract::State,
-    response::{IntoResponse, Response},
-};
-use http::{StatusCode, header::CONTENT_TYPE};
+use axum::{Json, extract::State};
+use http::StatusCode;
+use serde::Serialize;
+use serde_json::value::RawValue;
 use stead_api::EntitySnapshot;
-use stead_model::Address;
+use stead_model::{Address, SequenceNumber, TimestampMs, TypeVersion};
+use utoipa::ToSchema;
 
 use super::{
-    AdminInner, AdminState,
+    AdminInner, AdminRoutes, AdminState,
     extract::{AdminResult, PathAddress},
 };
-use crate::{json::ObjectWriter, problem::Problem};
+use crate::{json::json_or_base64, problem::Problem, routes::routes};
 
-/// `GET /entities/{type}/{id}/snapshot`: the latest stored snapshot.
+pub fn routes() -> AdminRoutes {
+    routes![show, take, discard]
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Snapshot {
+    address: String,
+    #[schema(value_type = u64)]
+    sequence: SequenceNumber,
+    #[schema(value_type = u32)]
+    version: TypeVersion,
+    #[schema(value_type = u64)]
+    stored_at: TimestampMs,
+    /// The state, if it is JSON.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    state: Option<Box<RawValue>>,
+    /// The state, if it isn't JSON.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    state_base64: Option<String>,
+}
+
+/// The latest stored snapshot.
+#[utoipa::path(get, path = "/entities/{type}/{id}/snapshot", responses((status = 200, body = Snapshot)))]
 pub async fn show(
     State(admin): State<AdminState>,
     PathAddress(address): PathAddress,
-) -> AdminResult<Response> {
+) -> AdminResult<Json<Snapshot>> {
     let found = admin.service.snapshot(address.clone()).await;
     match found.map_err(|error| admin.call_problem(error))? {
-        Some(snapshot) => Ok(view(&admin, &address, &snapshot)),
+        Some(snapshot) => Ok(view(&admin, &address, snapshot)),
         None => Err(no_snapshot(&address)),
     }
 }
 
-/// `DELETE /entities/{type}/{id}/snapshot`: replaces the snapshot by one that is computed from all events.
+/// Replaces the snapshot by one that is computed from all events.
+#[utoipa::path(delete, path = "/entities/{type}/{id}/snapshot", responses((status = 204)))]
 pub async fn discard(
     State(admin): State<AdminState>,
     PathAddress(address): PathAddress,
@@ -43,26 +68,22 @@ fn no_snapshot(address: &Address) -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "no-snapshot", detail)
 }
 
-/// `POST /entities/{type}/{id}/snapshot`: takes a snapshot.
+/// Takes a snapshot.
+#[utoipa::path(post, path = "/entities/{type}/{id}/snapshot", responses((status = 200, body = Snapshot)))]
 pub async fn take(
     State(admin): State<AdminState>,
     PathAddress(address): PathAddress,
-) -> AdminResult<Response> {
+) -> AdminResult<Json<Snapshot>> {
     let result = admin.service.take_snapshot(address.clone()).await;
     let snapshot = result.map_err(|error| admin.call_problem(error))?;
-    Ok(view(&admin, &address, &snapshot))
+    Ok(view(&admin, &address, snapshot))
 }
 
-fn view(admin: &AdminInner, address: &Address, snapshot: &EntitySnapshot) -> Response {
+fn view(admin: &AdminInner, address: &Address, snapshot: EntitySnapshot) -> Json<Snapshot> {
     let types = admin.service.types();
     let deployed = types.iter().find(|t| t.manifest.entity_type == address.entity_type);
     let is_json = deployed.is_none_or(|deployed| deployed.description.state_schema.is_some());
-    let mut object = ObjectWriter::new();
-    object
-        .field("address", &address.to_string())
-        .field("sequence", &snapshot.sequence)
-        .field("version", &snapshot.version)
-        .field("stored-at", &snapshot.stored_at)
-        .bytes("state", &snapshot.state, is_json);
-    ([(CONTENT_TYPE, "application/json")], object.finish()).into_response()
+    let EntitySnapshot { sequence, version, stored_at, state } = snapshot;
+    let (address, (state, state_base64)) = (address.to_string(), json_or_base64(&state, is_json));
+    Json(Snapshot { address, sequence, version, stored_at, state, state_base64 })
 }

@@ -2,20 +2,28 @@
 
 use axum::{Json, extract::State};
 use stead_api::NodeStatus;
+use utoipa::ToSchema;
 
-use super::AdminState;
+use super::{AdminRoutes, AdminState};
+use crate::routes::routes;
+
+pub fn routes() -> AdminRoutes {
+    routes![show]
+}
 
 /// The status of the service, and the address at which it is served.
-#[derive(serde::Serialize)]
+#[derive(serde::Serialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct StatusResponse {
     #[serde(flatten)]
     status: NodeStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     ingress_address: Option<std::net::SocketAddr>,
 }
 
-/// `GET /status`.
+/// The node's status.
+#[utoipa::path(get, path = "/status", responses((status = 200, body = StatusResponse)))]
 pub async fn show(State(admin): State<AdminState>) -> Json<StatusResponse> {
     Json(StatusResponse {
         status: admin.service.node_status(),

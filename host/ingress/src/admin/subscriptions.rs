@@ -8,17 +8,23 @@ use http::StatusCode;
 use serde::Serialize;
 use stead_api::SubscriptionReport;
 use stead_model::{SubscriptionChange, TimestampMs, parse_timestamp};
+use utoipa::ToSchema;
 
-use super::{AdminState, extract::AdminResult};
-use crate::{problem::Problem, query_pairs};
+use super::{AdminRoutes, AdminState, extract::AdminResult};
+use crate::{problem::Problem, query_pairs, routes::routes};
+
+pub fn routes() -> AdminRoutes {
+    routes![list, change]
+}
 
 /// The response to a listing.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct SubscriptionList {
     subscriptions: Vec<SubscriptionReport>,
 }
 
-/// `GET /subscriptions`: how far each subscription has read the events of each partition.
+/// How far each subscription has read the events of each partition.
+#[utoipa::path(get, path = "/subscriptions", responses((status = 200, body = SubscriptionList)))]
 pub async fn list(State(admin): State<AdminState>) -> AdminResult<Json<SubscriptionList>> {
     let (statuses, problems) =
         tokio::join!(admin.service.subscriptions(), admin.service.subscription_problems());
@@ -26,7 +32,11 @@ pub async fn list(State(admin): State<AdminState>) -> AdminResult<Json<Subscript
     Ok(Json(SubscriptionList { subscriptions: SubscriptionReport::join(statuses, problems) }))
 }
 
-/// `POST /subscriptions/{type}/{name}/{change}?to=TIME`: pauses, resumes, resets or skips a subscription.
+/// Pauses, resumes, resets or skips a subscription.
+#[utoipa::path(post, path = "/subscriptions/{type}/{name}/{change}",
+    responses((status = 204)), params(
+    ("change" = String, Path, pattern = "^(pause|resume|reset|skip)$"),
+    ("to" = Option<String>, Query, description = "For reset and skip: a time in the format of RFC 3339.")))]
 pub async fn change(
     State(admin): State<AdminState>,
     Path((entity_type, name, change)): Path<(String, String, String)>,

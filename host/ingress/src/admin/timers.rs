@@ -7,20 +7,26 @@ use axum::{
 use http::StatusCode;
 use serde::Serialize;
 use stead_api::TimerReport;
+use utoipa::ToSchema;
 
 use super::{
-    AdminState,
+    AdminRoutes, AdminState,
     extract::{AdminResult, PathAddress},
 };
-use crate::problem::Problem;
+use crate::{problem::Problem, routes::routes};
+
+pub fn routes() -> AdminRoutes {
+    routes![list, cancel]
+}
 
 /// The response to a listing.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct TimerList {
     timers: Vec<TimerReport>,
 }
 
-/// `GET /entities/{type}/{id}/timers`: the timers that are set, by name.
+/// The timers that are set, by name.
+#[utoipa::path(get, path = "/entities/{type}/{id}/timers", responses((status = 200, body = TimerList)))]
 pub async fn list(
     State(admin): State<AdminState>,
     PathAddress(address): PathAddress,
@@ -36,11 +42,12 @@ pub async fn list(
     Ok(Json(TimerList { timers: reports.collect() }))
 }
 
-/// `DELETE /entities/{type}/{id}/timers/{name}`: cancels a timer.
+/// Cancels a timer.
+#[utoipa::path(delete, path = "/entities/{type}/{id}/timers/{name}", responses((status = 204)))]
 pub async fn cancel(
     State(admin): State<AdminState>,
     PathAddress(address): PathAddress,
-    Path((_, _, name)): Path<(String, String, String)>,
+    Path((_type, _id, name)): Path<(String, String, String)>,
 ) -> AdminResult<StatusCode> {
     let cancelled = admin.service.cancel_timer(address.clone(), name.clone()).await;
     match cancelled.map_err(|error| admin.call_problem(error))? {

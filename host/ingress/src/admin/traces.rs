@@ -8,15 +8,20 @@ use http::StatusCode;
 use serde::Serialize;
 use stead_api::TracedCommand;
 use stead_model::TraceId;
+use utoipa::ToSchema;
 
-use super::{AdminState, extract::AdminResult};
-use crate::problem::Problem;
+use super::{AdminRoutes, AdminState, extract::AdminResult};
+use crate::{problem::Problem, routes::routes};
+
+pub fn routes() -> AdminRoutes {
+    routes![show]
+}
 
 /// The most commands in a response.
 const COUNT_MAX: usize = 1_000;
 
 /// The response to a request for a trace.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Trace {
     /// Whether the trace has more commands than the response.
@@ -25,7 +30,8 @@ pub struct Trace {
     commands: Vec<TracedCommand>,
 }
 
-/// `GET /traces/{id}`, where the id is that of a trace, or of a client's request.
+/// The commands of a trace. The id is that of the trace, or of a client's request.
+#[utoipa::path(get, path = "/traces/{id}", responses((status = 200, body = Trace)))]
 pub async fn show(
     State(admin): State<AdminState>,
     Path(id): Path<String>,

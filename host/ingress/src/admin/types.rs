@@ -7,26 +7,36 @@ use axum::{
     extract::{Request, State},
 };
 use http::StatusCode;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use stead_api::{DeployError, DeployedType};
+use stead_api::{DeployError, DeployedType, VersionInfo};
 use stead_model::{ComponentHash, EntityType, TypeVersion};
+use utoipa::ToSchema;
 
 use super::{
-    AdminInner, AdminState,
+    AdminInner, AdminRoutes, AdminState,
     extract::{AdminResult, PathType, read_json},
     reader_warnings::Types,
 };
-use crate::{check_routes, problem::Problem, service_errors};
+use crate::{check_routes, problem::Problem, routes::routes, service_errors};
 
-/// `GET /types`.
-pub async fn list(State(admin): State<AdminState>) -> Json<Value> {
-    let types = admin.service.types();
-    let types: Vec<&DeployedType> = types.iter().map(AsRef::as_ref).collect();
-    Json(json!({ "types": types }))
+pub fn routes() -> AdminRoutes {
+    routes![list, show, deploy, undeploy, versions, rollback]
 }
 
-/// `GET /types/{type}`.
+#[derive(Serialize, ToSchema)]
+struct TypeList {
+    types: Vec<Arc<DeployedType>>,
+}
+
+/// The deployed types.
+#[utoipa::path(get, path = "/types", responses((status = 200, body = TypeList)))]
+pub async fn list(State(admin): State<AdminState>) -> Json<Value> {
+    Json(json!(TypeList { types: admin.service.types().to_vec() }))
+}
+
+/// The current deployment of a type.
+#[utoipa::path(get, path = "/types/{type}", responses((status = 200, body = DeployedType)))]
 pub async fn show(
     State(admin): State<AdminState>,
     PathType(entity_type): PathType,
@@ -34,27 +44,36 @@ pub async fn show(
     Ok(Json(json!(*find_type(&admin, &entity_type)?)))
 }
 
-/// `GET /types/{type}/versions`.
+#[derive(Serialize, ToSchema)]
+struct VersionList {
+    versions: Vec<VersionInfo>,
+}
+
+/// All versions of a type.
+#[utoipa::path(get, path = "/types/{type}/versions", responses((status = 200, body = VersionList)))]
 pub async fn versions(
     State(admin): State<AdminState>,
     PathType(entity_type): PathType,
 ) -> AdminResult<Json<Value>> {
     match admin.service.versions(&entity_type) {
-        Ok(versions) => Ok(Json(json!({ "versions": versions }))),
+        Ok(versions) => Ok(Json(json!(VersionList { versions }))),
         Err(error) => Err(admin.deploy_problem(error)),
     }
 }
 
 /// A request to deploy a type.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Deployment {
+    #[schema(value_type = String)]
     component: ComponentHash,
     /// The manifest. Its `type` is optional, because the path has it.
+    #[schema(value_type = Object)]
     manifest: serde_json::Map<String, Value>,
 }
 
-/// `PUT /types/{type}`: deploys an uploaded component.
+/// Deploys an uploaded component.
+#[utoipa::path(put, path = "/types/{type}", request_body = Deployment, responses((status = 200, body = ChangedType)))]
 pub async fn deploy(
     State(admin): State<AdminState>,
     PathType(entity_type): PathType,
@@ -73,24 +92,29 @@ pub async fn deploy(
     check_routes([&manifest]).map_err(|error| manifest_problem(error.to_string()))?;
     let previous = find_type(&admin, &entity_type).ok();
     match admin.service.deploy(component, manifest).await {
-        Ok(deployed) => Ok(with_warnings(&admin, previous.as_deref(), &deployed)),
+        Ok(deployed) => Ok(with_warnings(&admin, previous.as_deref(), deployed)),
         Err(error) => Err(admin.deploy_problem(error)),
     }
 }
 
-/// The type after a change, with the member `warnings` if readers of events don't fit it.
+/// A type after a deployment or a rollback.
+#[derive(Serialize, ToSchema)]
+struct ChangedType {
+    #[serde(flatten)]
+    deployed: Arc<DeployedType>,
+    /// Present if readers of events don't fit the type.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
 fn with_warnings(
     admin: &AdminInner,
     previous: Option<&DeployedType>,
-    new: &DeployedType,
+    deployed: Arc<DeployedType>,
 ) -> Json<Value> {
     let warnings =
-        Types(&admin.service.types()).check_deployment(previous, new, &admin.service.views());
-    let mut document = json!(new);
-    if let Some(members) = document.as_object_mut().filter(|_| !warnings.is_empty()) {
-        members.insert("warnings".into(), json!(warnings));
-    }
-    Json(document)
+        Types(&admin.service.types()).check_deployment(previous, &deployed, &admin.service.views());
+    Json(json!(ChangedType { deployed, warnings }))
 }
 
 fn manifest_problem(reason: String) -> Problem {
@@ -98,13 +122,16 @@ fn manifest_problem(reason: String) -> Problem {
 }
 
 /// A request to roll back to an earlier version.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Rollback {
+    #[schema(value_type = u32)]
     version: TypeVersion,
 }
 
-/// `POST /types/{type}/rollback`: makes an earlier version the current one.
+/// Makes an earlier version the current one.
+#[utoipa::path(post, path = "/types/{type}/rollback",
+    request_body = Rollback, responses((status = 200, body = ChangedType)))]
 pub async fn rollback(
     State(admin): State<AdminState>,
     PathType(entity_type): PathType,
@@ -113,7 +140,7 @@ pub async fn rollback(
     let Rollback { version } = read_json(&admin, request).await?;
     let previous = find_type(&admin, &entity_type).ok();
     match admin.service.rollback(entity_type.clone(), version).await {
-        Ok(deployed) => Ok(with_warnings(&admin, previous.as_deref(), &deployed)),
+        Ok(deployed) => Ok(with_warnings(&admin, previous.as_deref(), deployed)),
         Err(error) => {
             let problem = admin.deploy_problem(error.clone());
             Err(match (error, admin.service.versions(&entity_type)) {
@@ -127,7 +154,8 @@ pub async fn rollback(
     }
 }
 
-/// `DELETE /types/{type}`: stops serving a type.
+/// Stops serving a type.
+#[utoipa::path(delete, path = "/types/{type}", responses((status = 204)))]
 pub async fn undeploy(
     State(admin): State<AdminState>,
     PathType(entity_type): PathType,

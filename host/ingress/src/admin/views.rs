@@ -12,21 +12,27 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use stead_api::{ViewParameter, ViewQuery, ViewStatus};
 use stead_model::SequenceNumber;
+use utoipa::ToSchema;
 
 use super::{
-    AdminState,
+    AdminRoutes, AdminState,
     extract::{AdminResult, PathView, read_body, read_json},
     reader_warnings::Types,
 };
-use crate::{problem::Problem, read_your_writes, service_errors, view_response};
+use crate::{problem::Problem, read_your_writes, routes::routes, service_errors, view_response};
+
+pub fn routes() -> AdminRoutes {
+    routes![list, deploy, delete, query]
+}
 
 /// The response to a listing.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct ViewList {
     views: Vec<ViewStatus>,
 }
 
-/// `GET /views`.
+/// This node's copies of the views.
+#[utoipa::path(get, path = "/views", responses((status = 200, body = ViewList)))]
 pub async fn list(State(admin): State<AdminState>) -> Json<ViewList> {
     let (types, mut views) = (admin.service.types(), admin.service.views());
     for view in &mut views {
@@ -37,27 +43,30 @@ pub async fn list(State(admin): State<AdminState>) -> Json<ViewList> {
 }
 
 /// The response to a deployment.
-#[derive(Serialize)]
-pub struct Deployed {
+#[derive(Serialize, ToSchema)]
+pub struct DeployedView {
+    #[schema(value_type = u64)]
     version: SequenceNumber,
 }
 
-/// `PUT /views/{view}`: creates or replaces a view. The body is the content of its file.
+/// Creates or replaces a view. The body is the content of its file.
+#[utoipa::path(put, path = "/views/{view}", request_body = String, responses((status = 200, body = DeployedView)))]
 pub async fn deploy(
     State(admin): State<AdminState>,
     PathView(name): PathView,
     request: Request,
-) -> AdminResult<Json<Deployed>> {
+) -> AdminResult<Json<DeployedView>> {
     let body = read_body(&admin, request, admin.options.json_bytes_max).await?;
     let sql = stead_model::text_encoding::decode_text(&body.bytes)
         .map_err(|error| Problem::bad_request("malformed-body", error.to_string()))?
         .into_owned();
     let deployed = admin.service.deploy_view(name, sql).await;
     let version = deployed.map_err(service_errors::view_problem)?;
-    Ok(Json(Deployed { version }))
+    Ok(Json(DeployedView { version }))
 }
 
-/// `DELETE /views/{view}`.
+/// Deletes a view.
+#[utoipa::path(delete, path = "/views/{view}", responses((status = 204)))]
 pub async fn delete(
     State(admin): State<AdminState>,
     PathView(name): PathView,
@@ -67,15 +76,20 @@ pub async fn delete(
 }
 
 /// A statement that only reads.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SqlQuery {
     sql: String,
     #[serde(default)]
+    #[schema(value_type = Object)]
     parameters: BTreeMap<String, Box<RawValue>>,
 }
 
-/// `POST /views/{view}/query`: returns the rows of any statement that only reads.
+/// Returns the rows of any statement that only reads.
+#[utoipa::path(post, path = "/views/{view}/query",
+    security(("token" = ["read"])), request_body = SqlQuery,
+    params(("Stead-After" = Option<String>, Header, description = "Entities whose events the rows must include.")),
+    responses((status = 200, body = Vec<Object>, headers(("Stead-Ignored-Entities" = u64)))))]
 pub async fn query(
     State(admin): State<AdminState>,
     PathView(name): PathView,

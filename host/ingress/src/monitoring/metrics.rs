@@ -27,6 +27,9 @@ const DEAD_LETTERS_MAX: usize = 100;
 
 type Gauges = Family<[(&'static str, String); 1], Gauge<f64, AtomicU64>>;
 
+/// The metrics, in the text format of Prometheus.
+#[utoipa::path(get, path = "/metrics",
+    responses((status = 200, body = String, content_type = "application/openmetrics-text")))]
 pub async fn scrape(State(service): State<Arc<dyn Service>>) -> impl IntoResponse {
     let (cluster, subscriptions, problems, dead_letters) = tokio::join!(
         timeout(CLUSTER_TIMEOUT, service.cluster_status()),

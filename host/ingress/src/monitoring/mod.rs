@@ -6,17 +6,19 @@ pub mod request_metrics;
 
 use std::{net::IpAddr, sync::Arc};
 
-use axum::{Router, body::Body, routing::get};
+use axum::{Router, body::Body};
 use futures::future::BoxFuture;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use stead_api::Service;
 use tokio::sync::watch;
 use tower::ServiceExt as _;
+use utoipa_axum::router::OpenApiRouter;
 
 pub use self::health::respond_while_starting;
 use crate::{
     ConnectionCounts, ConnectionLimits,
+    routes::routes,
     server::{self, Handler, Listener, Phase},
 };
 
@@ -34,7 +36,7 @@ pub fn serve_monitoring(
             http2_streams_max: 4,
             ..ConnectionLimits::default()
         };
-        let handler = async { Arc::new(routes::<()>(service.await)) };
+        let handler = async { Arc::new(Router::from(routes::<()>(service.await))) };
         server::serve_with_startup(
             listener,
             &limits,
@@ -47,12 +49,8 @@ pub fn serve_monitoring(
     })
 }
 
-pub fn routes<S: Clone + Send + Sync + 'static>(service: Arc<dyn Service>) -> Router<S> {
-    Router::new()
-        .route("/healthz", get(health::alive))
-        .route("/readyz", get(health::ready))
-        .route("/metrics", get(metrics::scrape))
-        .with_state(service)
+pub fn routes<S: Clone + Send + Sync + 'static>(service: Arc<dyn Service>) -> OpenApiRouter<S> {
+    routes![health::alive, health::ready, metrics::scrape].with_state(service)
 }
 
 impl Handler for Router {

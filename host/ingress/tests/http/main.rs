@@ -24,6 +24,7 @@ mod idle_connections;
 mod malformed_requests;
 mod mcp;
 mod open_files;
+mod openapi;
 mod request_heads;
 mod shutdown;
 mod startup;

@@ -639,6 +639,7 @@ impl ViewService for FakeService {
     }
 
     /// The view `orders` returns the query itself as a text, and the view `after` returns the entities in `after`.
+    /// The view `rows` has one row.
     fn query_view(
         &self,
         name: ViewName,
@@ -649,6 +650,7 @@ impl ViewService for FakeService {
             match name.as_str() {
                 "orders" => Ok(serde_json::to_vec(&format!("{query:?}")).expect("text")),
                 "after" => Ok(serde_json::to_vec(&format!("{after:?}")).expect("text")),
+                "rows" => Ok(br#"[{"a":1}]"#.to_vec()),
                 "new" => Err(ViewError::Building { events: 3 }),
                 _ => Err(ViewError::UnknownView { name, known: vec!["orders".into()] }),
             }
