@@ -14,11 +14,12 @@ pub(crate) enum FeedRead<F> {
 /// Reads the events after a position: from the log in memory if possible, and otherwise from the store.
 pub(crate) fn read_feed(
     log: &PartitionLog,
+    shows_dropped: bool,
     after: FeedPosition,
     filter: FeedFilter,
     limits: FeedLimits,
 ) -> FeedRead<impl FnOnce(&StoreReader) -> Result<Option<FeedPage>, JournalError> + use<>> {
-    match log.cached_feed(after, &filter, limits) {
+    match log.cached_feed_showing(shows_dropped, after, &filter, limits) {
         Some(page) => FeedRead::Log(page),
         None => FeedRead::Store(move |store: &StoreReader| store.feed(after, &filter, limits)),
     }

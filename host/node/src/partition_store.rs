@@ -148,7 +148,7 @@ impl EngineStore for PartitionStore {
         let filter = FeedFilter { types: [entity_type.clone()].into() };
         // A turn of the partition waits for this.
         let limits = FeedLimits { events: count_max, bytes: bytes_max, entries: FEED_ENTRIES_MAX };
-        let (page, is_from_log) = match read_feed(&self.log, after, filter, limits) {
+        let (page, is_from_log) = match read_feed(&self.log, true, after, filter, limits) {
             FeedRead::Log(page) => (Some(page), true),
             FeedRead::Store(read) => (read(&self.store).map_err(fault)?, false),
         };

@@ -23,12 +23,26 @@ impl PartitionLog {
         filter: &FeedFilter,
         limits: FeedLimits,
     ) -> Option<FeedPage> {
+        self.cached_feed_showing(false, after, filter, limits)
+    }
+
+    /// [`Self::cached_feed`]. With `shows_dropped`, the page also has the events that these entries drop, except those
+    /// of an outcome that purges its entity. So a subscription that has caught up loses no event to retention.
+    #[must_use]
+    pub fn cached_feed_showing(
+        &self,
+        shows_dropped: bool,
+        after: FeedPosition,
+        filter: &FeedFilter,
+        limits: FeedLimits,
+    ) -> Option<FeedPage> {
         let committed = self.state().committed;
         let entries = self.read_cached(after.entry.index, committed.next(), SEARCHED_BYTES_MAX)?;
         let has_position = entries.first()?.id() == after.entry;
         let has_end = entries.last()?.index == committed;
         let entries = entries.iter().map(|entry| &**entry);
-        (has_position && has_end && !entries.clone().any(drops_events) && self.failure().is_none())
+        let is_exact = shows_dropped || !entries.clone().any(drops_events);
+        (has_position && has_end && is_exact && self.failure().is_none())
             .then(|| read(entries, after, filter, limits))
     }
 }
@@ -69,6 +83,9 @@ fn read<'a>(
                 continue;
             }
             for (nth, slot) in slots.enumerate().filter(|(_, slot)| slot.position > after) {
+                if outcome.lifecycle == Lifecycle::DeletedPurgingEvents && !slot.is_deletion {
+                    continue;
+                }
                 let Event { name, body } =
                     outcome.events.get(nth).cloned().unwrap_or_else(Event::deletion);
                 let (request_id, cause) = (outcome.request_id.clone(), outcome.cause.clone());

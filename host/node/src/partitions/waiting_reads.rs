@@ -90,7 +90,7 @@ impl<G: ActorGuests> Partitions<G> {
     async fn feed_page(&self, query: &FeedQuery) -> Result<Option<FeedPage>, CallError> {
         let log = self.0.consensus.journal().log(query.partition);
         let filter = FeedFilter { types: query.types.clone() };
-        match read_feed(&log, query.after, filter, entity_reader::feed_limits(query)) {
+        match read_feed(&log, false, query.after, filter, entity_reader::feed_limits(query)) {
             FeedRead::Log(page) => {
                 // Otherwise a reader of many pages would never yield its thread.
                 tokio::task::consume_budget().await;
