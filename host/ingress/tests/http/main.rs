@@ -25,6 +25,7 @@ mod malformed_requests;
 mod mcp;
 mod open_files;
 mod openapi;
+mod public_events;
 mod request_heads;
 mod shutdown;
 mod startup;

@@ -526,6 +526,14 @@ impl FeedService for FakeService {
             if query.after.entry.term == Term(9) {
                 return Ok(None);
             }
+            if query.after == FeedPosition::END {
+                let all =
+                    FeedQuery { after: FeedPosition::default(), count_max: u64::MAX, ..query };
+                return Ok(self
+                    .feed(all)
+                    .await?
+                    .map(|page| FeedPage { events: Vec::new(), ..page }));
+            }
             let (address, after): (Address, _) =
                 ("cart/1".parse().expect("an address"), query.after.entry.index);
             let is_wanted = query.types.is_empty() || query.types.contains(&address.entity_type);
