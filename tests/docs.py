@@ -18,9 +18,9 @@ INDEXES = ("README.md", "docs/internals/README.md")
 MANIFEST_TYPES = {
     "manifest": ("Manifest", "SnapshotPolicy", "Retention", "Route"),
     "authentication": ("Authentication",),
-    "subscription": ("Subscription",),
-    "webhook": ("Webhook",),
-    "consumer_group": ("ConsumerGroup",),
+    "destinations/subscriber": ("Subscription",),
+    "destinations/webhook": ("Webhook",),
+    "destinations/consumer_group": ("ConsumerGroup",),
 }
 
 FENCED = re.compile(r"^```.*?^```$", re.M | re.S)
@@ -151,8 +151,8 @@ def dates(repository):
 
 def admin_routes(repository):
     source = repository.rust("host/ingress/src/admin/") + repository.rust("host/ingress/src/monitoring/")
-    for path, handlers in re.findall(r'\.route\(\s*"([^"]+)",\s*((?:\.?\w+\([\w:]+\)\s*)+)', source):
-        yield from (f"`{method.upper()} {path}`" for method in re.findall(r"(\w+)\(", handlers))
+    routes = re.findall(r'utoipa::path\((\w+), path = "([^"]+)"', source)
+    return (f"`{method.upper()} {path}`" for method, path in routes)
 
 
 def error_codes(repository):
@@ -210,7 +210,7 @@ PLANTED_MISTAKES = (
     (missing_entry_points, "ARCHITECTURE.md", "`request_handler.rs`", "`absent.rs`"),
     (unlisted_pages, "README.md", "(docs/guides/views.md)", ""),
     (dates, "BENCHMARKS.md", "# Benchmarks", "Measured on 2030-01-31."),
-    (incomplete_references, "host/ingress/src/admin/mod.rs", "get(status::show)", "get(status::show).put(absent)"),
+    (incomplete_references, "host/ingress/src/admin/status.rs", "path(get,", "path(put,"),
     (incomplete_references, "host/ingress/src/service_errors.rs", '"disk-full"', '"absent"'),
     (incomplete_references, "host/model/src/manifest.rs", "pub mcp:", "pub absent:"),
     (incomplete_references, "host/stead/src/cli.rs", "    Deploy(", "    Absent("),

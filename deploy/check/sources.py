@@ -19,8 +19,8 @@ def settings() -> dict[str, str]:
 
 def monitoring_paths() -> set[str]:
     """The paths that the monitoring server serves."""
-    text = (ROOT / "host/ingress/src/monitoring/mod.rs").read_text()
-    found = set(re.findall(r'\.route\(\s*"([^"]+)"', text))
+    text = "".join(file.read_text() for file in (ROOT / "host/ingress/src/monitoring").glob("*.rs"))
+    found = set(re.findall(r'utoipa::path\(get, path = "([^"]+)"', text))
     assert found, "the paths could not be read"
     return found
 

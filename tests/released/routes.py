@@ -61,6 +61,7 @@ def record(node):
     steps.append(node.stream("ingress GET /views/counts/all", 1))
 
     add("admin GET /status", varying=["problems"])
+    add("admin GET /openapi.json", lines=any_text)
     add("admin GET /cluster")
     add("admin GET /cluster/counters")
     add("admin PUT /cluster", status=409)
