@@ -87,7 +87,7 @@ impl Consensus {
     }
 
     /// The partitions without a running replica on this node: [stopped](Self::stopped_replicas)
-    /// replicas, and replicas whose storage has [failed](Self::failure).
+    /// replicas, and replicas whose storage has [failed](stead_journal::Journal::failure).
     #[must_use]
     pub fn unavailable_replicas(&self) -> BTreeSet<PartitionId> {
         let partitions = (0_u16..).map(PartitionId);
