@@ -4,8 +4,7 @@ use serde_json::Value;
 use stead_api::DeployedType;
 use stead_config::NodeUrl;
 use stead_model::Operation;
-
-use crate::schema_example::schema_example;
+use stead_schemas::schema_example;
 
 /// The maximum number of commands, and of queries.
 const EXAMPLES_MAX: usize = 3;

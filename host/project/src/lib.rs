@@ -14,7 +14,6 @@ mod language;
 mod manifest;
 mod project_directory;
 mod project_name;
-mod schema_example;
 mod sdk_record;
 mod sdk_update;
 mod source_watcher;

@@ -12,6 +12,7 @@ pub mod clients;
 pub mod compatibility;
 mod definitions;
 pub mod event_fields;
+mod example;
 mod interface;
 mod names;
 pub mod openapi;
@@ -20,6 +21,7 @@ mod schema;
 mod shape;
 pub mod tools;
 
+pub use example::schema_example;
 pub use interface::{Content, Endpoint, Interface};
 pub use schema::Schema;
 pub use shape::{Bounds, Field, Object, Shape};
