@@ -28,7 +28,6 @@ mod placement;
 mod planted_bug;
 mod recovery;
 mod requests;
-mod restore;
 mod router;
 mod rpc;
 mod service;
@@ -45,6 +44,8 @@ pub use handover::{
     options::{HandoverMode, HandoverOptions},
 };
 pub use membership::{
+    cluster_file::{ClusterFile, ClusterFileError},
+    initial_replication::InitialReplication,
     liveness::{KnownNode, LivenessTable},
     node_blocklist::NodeBlocklist,
 };
@@ -52,7 +53,6 @@ pub use metadata::format_level::UnsupportedLevel;
 pub use operations::node_details::OwnDetails;
 pub use options::{AdvertisedAddresses, ClusterOptions};
 pub use planted_bug::PlantedBug;
-pub use restore::{Restore, RestoreError, data_directory};
 pub use rpc::client::{RpcError, RpcTransport};
 pub use stead_bootstrap::Seed;
 pub use stead_consensus::SnapshotTransferLimits;

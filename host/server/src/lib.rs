@@ -12,6 +12,7 @@ mod memory_limit;
 mod open_files_limit;
 mod options;
 mod parent_death;
+mod restore;
 mod shutdown;
 pub mod worker_process;
 
@@ -30,6 +31,7 @@ use tokio::{runtime::Runtime, sync::oneshot, task::JoinHandle};
 
 pub use open_files_limit::raise_open_files_limit;
 pub use parent_death::exit_with_parent;
+pub use restore::{Restore, RestoreError};
 pub use shutdown::Shutdown;
 
 use self::{

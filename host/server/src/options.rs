@@ -65,7 +65,7 @@ fn admin_heads_bytes_max(memory: &MemoryBudget) -> u64 {
 
 /// Options of the node itself. Opens its data directory.
 pub fn node(config: &NodeConfig, memory: &MemoryBudget) -> Result<NodeOptions, CliError> {
-    let directory = &stead_cluster::data_directory(&config.node.data)
+    let directory = &crate::restore::data_directory(&config.node.data)
         .map_err(|error| CliError::failed(error.to_string()))?;
     let disk = RealDisk::open(&directory.join("journal")).map_err(|error| {
         CliError::failed(format!(

@@ -28,27 +28,31 @@ pub struct InitialReplication {
 }
 
 impl InitialReplication {
+    /// The state of the node that has this data directory.
+    #[must_use]
     pub fn of(directory: &Path) -> Self {
         let started = Instant::now();
         let view_progress = Mutex::new((0, started));
         Self { marker: directory.join("awaits-replicas"), started, view_progress }
     }
 
+    /// Keeps the node from being ready until it has its replicas.
     pub fn mark_pending(&self) -> io::Result<()> {
         std::fs::write(&self.marker, "")
     }
 
-    pub fn finish(&self) -> io::Result<()> {
+    pub(crate) fn finish(&self) -> io::Result<()> {
         if self.is_pending() { std::fs::remove_file(&self.marker) } else { Ok(()) }
     }
 
+    /// Whether the node still waits for its replicas.
     pub fn is_pending(&self) -> bool {
         self.marker.exists()
     }
 
     /// Finishes the replication if nothing is missing, and returns whether it has. `views` has an item for each
     /// deployed view: its copy, if that is open. `hands_over`: this node hands its replicas over when it stops.
-    pub fn finish_if_complete(
+    pub(crate) fn finish_if_complete(
         &self,
         status: &ClusterStatus,
         views: &[Option<&ViewStatus>],

@@ -1,7 +1,7 @@
 //! The exit codes of failed backups and restores.
 
 use stead_backup::BackupError;
-use stead_cluster::RestoreError;
+use stead_server::RestoreError;
 use stead_terminal::{CliError, ExitCode};
 
 /// A [`CliError`] to which the errors of backups convert. The crate of `CliError` doesn't know them.

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use serde_json::json;
 use stead_backup::{PartitionCopy, Repository, RestorePoint, component_path};
-use stead_cluster::{Restore, RestoreError};
 use stead_config::{BackupSection, NodeConfig};
 use stead_model::{FormatLevel, PartitionId, TimestampMs, format_timestamp, parse_timestamp};
 use stead_node::JournalOptions;
+use stead_server::{Restore, RestoreError};
 use stead_terminal::{CliError, Screen, count_bar, format_bytes};
 
 use super::{backup_failure::BackupFailure, node::NodeFlags};

@@ -10,15 +10,11 @@ use std::{
 };
 
 use bytes::Bytes;
+use stead_cluster::{ClusterFile, ClusterFileError, InitialReplication};
 use stead_consensus::RestoredJournal;
 use stead_journal::{EntryDecodeError, JournalError, JournalOptions, RealDisk, decode_entry};
 use stead_model::{ClusterId, PartitionId};
 use stead_node::{Clock, ComponentStore, ComponentStoreError};
-
-use crate::membership::{
-    cluster_file::{ClusterFile, ClusterFileError},
-    initial_replication::InitialReplication,
-};
 
 const COMPLETE: &str = "restored";
 const PARTIAL: &str = "restored.partial";
@@ -70,7 +66,7 @@ pub enum RestoreError {
 ///
 /// # Errors
 /// If the node has two sets of data, or only an incomplete restore.
-pub fn data_directory(data: &Path) -> Result<PathBuf, RestoreError> {
+pub(crate) fn data_directory(data: &Path) -> Result<PathBuf, RestoreError> {
     match data.join(COMPLETE) {
         _ if data.join(PARTIAL).exists() && !has_data(data)? => {
             Err(RestoreError::Incomplete(data.join(PARTIAL)))
