@@ -18,9 +18,17 @@ fn with_default_levels(filter: &str) -> String {
     missing.fold(filter.to_owned(), |all, (target, level)| format!("{all},{target}={level}"))
 }
 
+/// In a filter, `stead::node` also names the targets of this crate.
+fn with_alias(filter: &str) -> String {
+    let aliased = filter.split(',').filter(|directive| directive.contains("stead::node"));
+    aliased.fold(filter.to_owned(), |all, directive| {
+        format!("{all},{}", directive.replace("stead::node", "stead_server"))
+    })
+}
+
 /// Starts the log. A process has one log: further calls change nothing.
 pub fn init(log: &LogSection) {
-    let filter = EnvFilter::try_new(with_default_levels(&log.filter.0))
+    let filter = EnvFilter::try_new(with_default_levels(&with_alias(&log.filter.0)))
         .expect("the filter was parsed when the setting was read");
     let color = std::io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
@@ -57,6 +65,15 @@ impl fmt::Write for EscapingWriter<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn filter_for_the_node_selects_this_crate() {
+        let filter = EnvFilter::new(with_alias("warn,stead::node=debug"));
+        let log = tracing_subscriber::fmt().with_env_filter(filter).finish();
+        assert!(tracing::subscriber::with_default(log, || tracing::enabled!(
+            tracing::Level::DEBUG
+        )));
+    }
 
     #[test]
     fn text_of_callers_stays_in_its_line() {
