@@ -1,6 +1,6 @@
 //! Log entries and their items.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use crate::{
     Address, Effect, EffectId, EntryId, Event, EventMessage, Lifecycle, LogIndex, MessageStream,
@@ -172,16 +172,6 @@ impl OutcomeItem {
     pub fn last_sequence(&self) -> SequenceNumber {
         let after = self.first_sequence.plus(self.events.len() as u64);
         SequenceNumber(after.get() - 1)
-    }
-
-    /// What a feed has for the outcome: the events with their numbers, and then a marked deletion.
-    pub fn feed_events(
-        &self,
-        is_marked: bool,
-    ) -> impl Iterator<Item = (SequenceNumber, Cow<'_, Event>)> {
-        let sequences = (self.first_sequence.get()..).map(SequenceNumber);
-        let deletion = is_marked.then(|| (self.last_sequence(), Cow::Owned(Event::deletion())));
-        sequences.zip(self.events.iter().map(Cow::Borrowed)).chain(deletion)
     }
 
     /// The trace context of the requests that the outcome's effects send.

@@ -19,7 +19,7 @@ pub(crate) fn read_feed(
     filter: FeedFilter,
     limits: FeedLimits,
 ) -> FeedRead<impl FnOnce(&StoreReader) -> Result<Option<FeedPage>, JournalError> + use<>> {
-    match log.cached_feed_showing(shows_dropped, after, &filter, limits) {
+    match log.cached_feed(shows_dropped, after, &filter, limits) {
         Some(page) => FeedRead::Log(page),
         None => FeedRead::Store(move |store: &StoreReader| store.feed(after, &filter, limits)),
     }

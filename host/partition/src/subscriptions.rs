@@ -17,7 +17,7 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque, btree_map::Entry};
 
 use stead_model::{
-    DeployedSubscription, EntityType, EntryId, EventMessage, EventNames, FeedPosition, Item,
+    DeployedSubscription, EntityType, EntryId, Event, EventMessage, EventNames, FeedPosition, Item,
     KeyError, LogIndex, Manifest, SubscriptionControls, SubscriptionCursor, SubscriptionId,
 };
 
@@ -141,10 +141,12 @@ impl Subscriptions {
             let names = self.event_names.get(&subscription.source);
             Item::outcomes(items)
                 .filter(|(outcome, _)| outcome.address.entity_type == subscription.source)
-                .flat_map(|(outcome, is_marked)| outcome.feed_events(is_marked))
-                .any(|(_, event)| {
-                    includes(&event.name)
-                        || names.is_some_and(|names| names.others(&event.name).any(includes))
+                .flat_map(|(outcome, is_marked)| {
+                    let recorded = outcome.events.iter().map(|event| event.name.as_str());
+                    recorded.chain(is_marked.then_some(Event::DELETED))
+                })
+                .any(|name| {
+                    includes(name) || names.is_some_and(|names| names.others(name).any(includes))
                 })
         };
         if !self.readers.iter().filter_map(FeedReader::active_subscription).any(is_subscribed) {

@@ -16,20 +16,11 @@ impl PartitionLog {
     ///
     /// `None` if the caller has to read the store: the entries from `after` on are too old or too large, or one of them drops
     /// events.
+    ///
+    /// With `shows_dropped`, the page also has the events that these entries drop, except those of an outcome that purges
+    /// its entity. So a subscription that has caught up loses no event to retention.
     #[must_use]
     pub fn cached_feed(
-        &self,
-        after: FeedPosition,
-        filter: &FeedFilter,
-        limits: FeedLimits,
-    ) -> Option<FeedPage> {
-        self.cached_feed_showing(false, after, filter, limits)
-    }
-
-    /// [`Self::cached_feed`]. With `shows_dropped`, the page also has the events that these entries drop, except those
-    /// of an outcome that purges its entity. So a subscription that has caught up loses no event to retention.
-    #[must_use]
-    pub fn cached_feed_showing(
         &self,
         shows_dropped: bool,
         after: FeedPosition,

@@ -24,7 +24,8 @@ fn start() -> (Harness, Outcomes) {
 /// The names of the events after the first event of an entry. `None` if the store has to be read.
 fn cached_names(harness: &Harness, entry: EntryId) -> Option<Vec<String>> {
     let (after, limits) = (FeedPosition { entry, number: 1 }, FeedLimits::new(100, 1 << 20));
-    let page = harness.journal.log(PARTITION).cached_feed(after, &FeedFilter::default(), limits)?;
+    let page =
+        harness.journal.log(PARTITION).cached_feed(false, after, &FeedFilter::default(), limits)?;
     Some(page.events.into_iter().map(|event| event.event.name).collect())
 }
 
@@ -57,6 +58,25 @@ fn reader_that_is_far_behind_reads_the_store() {
     harness.apply(vec![Item::Outcome(large)]);
     harness.apply(vec![Item::Outcome(outcomes.next("a/1", 1))]);
     assert_eq!(cached_names(&harness, FIRST), None);
+}
+
+#[test]
+fn subscription_reads_events_that_retention_drops() {
+    let (mut harness, mut outcomes) = start();
+    let outcome = outcomes.next("a/1", 1);
+    let snapshot = SnapshotItem {
+        address: outcome.address.clone(),
+        version: TypeVersion(1),
+        sequence: outcome.last_sequence(),
+        state: Vec::new(),
+        drop_events_through: Some(outcome.last_sequence()),
+    };
+    harness.apply(vec![Item::Outcome(outcome), Item::Snapshot(snapshot)]);
+    assert_eq!(cached_names(&harness, FIRST), None, "other readers see only what is kept");
+    let (after, limits) = (FeedPosition { entry: FIRST, number: 1 }, FeedLimits::new(100, 1 << 20));
+    let log = harness.journal.log(PARTITION);
+    let page = log.cached_feed(true, after, &FeedFilter::default(), limits).expect("in memory");
+    assert_eq!(page.events.iter().map(|one| &one.event.name).collect::<Vec<_>>(), ["a/1 2"]);
 }
 
 /// Outcomes with and without events, items that drop events, and other items.
@@ -112,7 +132,7 @@ fn log_and_store_return_equal_pages() {
                     FeedFilter { types: types.map(|name| name.parse().expect("a type")).collect() };
                 let limits = FeedLimits::new(random.below(12) as usize, random.below(200) as usize);
                 let stored = log.reader().feed(after, &filter, limits).expect("readable");
-                match log.cached_feed(after, &filter, limits) {
+                match log.cached_feed(false, after, &filter, limits) {
                     Some(cached) => {
                         assert_eq!(Some(cached), stored, "seed {seed}, after {after}");
                         from_log += 1;
