@@ -9,7 +9,7 @@
 //! ```
 
 #[allow(dead_code, clippy::unwrap_used, reason = "the fake of the tests")]
-#[path = "../tests/http/support/fake_service.rs"]
+#[path = "../tests/http/support/fake_service/mod.rs"]
 mod fake_service;
 
 use std::{
