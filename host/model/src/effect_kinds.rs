@@ -1,10 +1,13 @@
 //! The kinds of effects that guests can request.
 
-use crate::{CronExpression, Effect, EffectError, HttpRequest, Message, OutgoingRequest, Timer};
+use crate::{CronExpression, Effect, EffectError, OutgoingRequest, Timer};
 
 impl Effect {
     /// The kinds that this host can carry out.
-    pub const KINDS: [&str; 4] = [Message::KIND, HttpRequest::KIND, Timer::SET, Timer::CANCEL];
+    #[must_use]
+    pub fn kinds() -> Vec<&'static str> {
+        [OutgoingRequest::GUEST_KINDS, &[Timer::SET, Timer::CANCEL]].concat()
+    }
 
     /// Checks the body of an effect of a known kind.
     ///

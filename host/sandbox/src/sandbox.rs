@@ -189,11 +189,11 @@ impl Sandbox {
 
 fn check_effects(description: &Description) -> Result<(), LoadError> {
     let kinds = description.effects.iter().map(String::as_str);
-    let unsupported: Vec<&str> = kinds.filter(|kind| !Effect::KINDS.contains(kind)).collect();
+    let unsupported: Vec<&str> = kinds.filter(|kind| !Effect::kinds().contains(kind)).collect();
     if unsupported.is_empty() {
         return Ok(());
     }
-    let supported = Effect::KINDS.join(", ");
+    let supported = Effect::kinds().join(", ");
     Err(LoadError::UnsupportedEffects { unsupported: unsupported.join(", "), supported })
 }
 

@@ -160,9 +160,9 @@ impl Readers {
         let mut readers =
             Self { external: source.manifest.public_events.clone(), internal: internal.collect() };
         for subscription in subscriptions.iter().filter(|one| one.source == *name) {
-            let events = match subscription.destination {
-                Destination::Entities(_) => &mut readers.internal,
-                Destination::Webhook(_) | Destination::ConsumerGroup(_) => &mut readers.external,
+            let events = match subscription.destination.is_external() {
+                true => &mut readers.external,
+                false => &mut readers.internal,
             };
             events.extend(subscription.events().into_iter().cloned());
         }

@@ -47,6 +47,12 @@ pub enum Destination {
 }
 
 impl Destination {
+    /// Whether the events leave the cluster.
+    #[must_use]
+    pub fn is_external(&self) -> bool {
+        !matches!(self, Self::Entities(_))
+    }
+
     pub(crate) fn declared(&self) -> &dyn EventDestination {
         match self {
             Self::Entities(subscription) => subscription,
@@ -69,6 +75,9 @@ impl Deref for OutgoingRequest {
 }
 
 impl OutgoingRequest {
+    /// The kinds of effects that guests may request. Only subscriptions create the others.
+    pub(crate) const GUEST_KINDS: &[&str] = &[Message::KIND, HttpRequest::KIND];
+
     /// Parses an effect. `None` if it is of another kind.
     ///
     /// # Errors
