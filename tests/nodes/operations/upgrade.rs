@@ -7,7 +7,10 @@ use stead_model::FormatLevel;
 use stead_tests::{cli::stead, cluster::Cluster, environment, node::binary, recorder};
 
 use super::rollout::restart_under_load;
-use crate::single_node::fixture::{FEW_PARTITIONS, Fixture};
+use crate::single_node::{
+    fixture::{FEW_PARTITIONS, Fixture},
+    subscriptions::{deploy_copy, record, subscriptions, wait_for_serials},
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn level_rises_after_the_last_node_and_no_request_fails() {
@@ -53,4 +56,31 @@ async fn level_rises_after_the_last_node_and_no_request_fails() {
         })
         .await;
     }
+}
+
+/// A subscription that has caught up passes log entries without reading them, and stores that position.
+#[tokio::test(flavor = "multi_thread")]
+async fn old_program_continues_the_subscriptions_of_the_new_one() {
+    let fixture = Fixture::new();
+    let level = environment::number("STEAD_OLD_LEVEL", 1).to_string();
+    let old = std::env::var("STEAD_OLD_BINARY").unwrap_or_else(|_| binary().display().to_string());
+    let settings = [FEW_PARTITIONS, ("STEAD_CLUSTER_FORMAT_LEVEL_MAX", &level)];
+    let mut node = fixture.start(&settings).await;
+    recorder::deploy(&node, json!({})).await;
+    deploy_copy(&node, "record").await;
+    record(&node, "recorder/1", "ab").await;
+    wait_for_serials(&node, "copy/1", "ab").await;
+    // A change makes each partition store its position.
+    subscriptions(&node, "pause").await;
+    for nth in 0..20 {
+        record(&node, &format!("copy/other-{nth}"), "x").await;
+    }
+    subscriptions(&node, "resume").await;
+    for nth in 0..20 {
+        record(&node, &format!("copy/other-{nth}"), "y").await;
+    }
+    node.kill();
+    node = fixture.start(&[settings[0], settings[1], ("STEAD_BINARY", &old)]).await;
+    record(&node, "recorder/1", "cd").await;
+    wait_for_serials(&node, "copy/1", "abcd").await;
 }

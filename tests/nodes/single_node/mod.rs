@@ -26,7 +26,7 @@ mod restart;
 mod samples;
 mod senders;
 mod small_machines;
-mod subscriptions;
+pub mod subscriptions;
 pub mod test_service;
 mod timers;
 mod topics;

@@ -7,7 +7,7 @@ use stead_tests::{cli::stead, node::Node, recorder};
 use super::fixture::{FEW_PARTITIONS, Fixture, ok_json};
 
 /// Deploys a type that gets the events of the recorder with the same id.
-async fn deploy_copy(node: &Node, command: &str) {
+pub async fn deploy_copy(node: &Node, command: &str) {
     let subscription = json!({"type": "recorder", "events": {"recorded": command}});
     node.deploy(
         &guest("recorder"),
@@ -16,13 +16,13 @@ async fn deploy_copy(node: &Node, command: &str) {
     .await;
 }
 
-async fn record(node: &Node, entity: &str, serials: &str) {
+pub async fn record(node: &Node, entity: &str, serials: &str) {
     for serial in serials.chars() {
         ok_json(&node.call(entity, "record", &json!({"serial": serial})).await);
     }
 }
 
-async fn wait_for_serials(node: &Node, entity: &str, expected: &str) {
+pub async fn wait_for_serials(node: &Node, entity: &str, expected: &str) {
     node.wait_until(expected, async || node.events(entity).await.len() >= expected.len()).await;
     let journal = recorder::journal(node, [entity].into_iter()).await;
     assert_eq!(
@@ -31,7 +31,7 @@ async fn wait_for_serials(node: &Node, entity: &str, expected: &str) {
     );
 }
 
-async fn subscriptions(node: &Node, verb: &str) -> Value {
+pub async fn subscriptions(node: &Node, verb: &str) -> Value {
     stead(node, &["subscriptions", verb, "copy/all", "--json"]).await.json()
 }
 
