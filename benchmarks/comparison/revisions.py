@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the throughput of one node with that of an earlier revision.
+"""Compares one node with an earlier revision: its throughput, and the lag of a subscription and of a view.
 
     python3 benchmarks/comparison/revisions.py REVISION [--rounds 60]
     python3 benchmarks/comparison/revisions.py --program OLD_STEAD    # one that is built already
@@ -12,6 +12,7 @@ Needs Rust with the targets wasm32-wasip1 and wasm32-wasip2, and cargo-component
 
 import argparse
 import contextlib
+import http.client
 import json
 import os
 import pathlib
@@ -31,6 +32,25 @@ LOADS = {
     "64 connections, many counters": ["--clients", "64"],
 }
 BURST = ["--warmup", "50ms", "--duration", "400ms"]
+# The load beside which the lag is measured, and the probes of each reader in a burst.
+LAG_LOAD = ["--clients", "16", "--rate", "2000"]
+LAG_PROBES = 8
+LAG_TIMEOUT_S = 10
+# For each reader, the query that returns nothing or 0 until the reader has the entity's event.
+READERS = {"lag of a subscription, µs": "/entities/copy/{}/value", "lag of a view, µs": "/views/counts/of?entity={}"}
+SUBSCRIBER = """
+type = "copy"
+[subscriptions.all]
+type = "counter"
+events = { incremented = "increment" }
+"""
+VIEW = """
+create table counts (entity text primary key, count integer not null);
+-- on: counter/incremented
+insert into counts values (@id, 1) on conflict do update set count = count + 1;
+-- query: of(entity text)
+select count from counts where entity = :entity;
+"""
 
 
 def build(source):
@@ -57,7 +77,8 @@ class Node:
     """A node with its program's own example, a counter."""
 
     def __init__(self, program, directory, port):
-        self.bursts = {load: [] for load in LOADS}
+        self.bursts = {load: [] for load in [*LOADS, *READERS]}
+        self.program, self.directory, self.port = program, directory, port
         self.environment = dict(
             os.environ,
             STEAD_INGRESS=f"http://127.0.0.1:{port}",
@@ -95,16 +116,48 @@ class Node:
     def run(self, command, directory):
         subprocess.run(command, cwd=directory, env=self.environment, check=True, stdout=sys.stderr)
 
+    @contextlib.contextmanager
+    def burst(self, generator, flags):
+        command = [generator, "bench", "counter", "--command", "increment", "--body", '{"by":1}', "--json"]
+        with subprocess.Popen(command + BURST + flags, env=self.environment, stdout=subprocess.PIPE) as process:
+            yield process
+            process.stdout.read()
+        if process.returncode:
+            sys.exit("the load generator has failed")
+
     def measure(self, generator, load):
-        report = subprocess.run(
-            [generator, "bench", "counter", "--command", "increment", "--body", '{"by":1}', "--json"]
-            + BURST
-            + LOADS[load],
-            env=self.environment,
-            check=True,
-            stdout=subprocess.PIPE,
-        ).stdout
-        self.bursts[load].append(json.loads(report)["bench"]["per-second"])
+        with self.burst(generator, LOADS[load]) as process:
+            self.bursts[load].append(json.load(process.stdout)["bench"]["per-second"])
+
+    def deploy_readers(self):
+        """Deploys a subscriber and a view, and waits until both have read all earlier events."""
+        (self.directory / "copy.toml").write_text(SUBSCRIBER)
+        (self.directory / "counts.sql").write_text(VIEW)
+        self.run([self.program, "deploy", "counter", "--manifest", "copy.toml"], self.directory)
+        self.run([self.program, "deploy", "counts.sql"], self.directory)
+        for _ in range(100):  # Enough entities to reach all partitions.
+            for reader in READERS:
+                self.probe(reader, timeout_s=600)
+
+    def probe(self, reader, timeout_s=LAG_TIMEOUT_S):
+        """The microseconds from the response to a command until the reader has its event."""
+        entity = f"probe-{random.getrandbits(64)}"
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout_s)) as connection:
+            connection.request("POST", f"/entities/counter/{entity}/increment", "{}", {"content-type": "application/json"})
+            connection.getresponse().read()
+            start = time.perf_counter()
+            while time.perf_counter() < start + timeout_s:
+                connection.request("GET", READERS[reader].format(entity))
+                response = connection.getresponse()
+                if json.load(response) and response.status == 200:
+                    return (time.perf_counter() - start) * 1e6
+                time.sleep(0.0002)
+        sys.exit(f"{reader}: the event of counter/{entity} has not arrived in {timeout_s} s")
+
+    def measure_lag(self, generator, reader):
+        with self.burst(generator, LAG_LOAD):
+            time.sleep(0.1)
+            self.bursts[reader].append(statistics.median(self.probe(reader) for _ in range(LAG_PROBES)))
 
     def stop(self):
         self.process.kill()
@@ -113,7 +166,7 @@ class Node:
 
 def print_table(old, new):
     print(f"{'':30} {'earlier':>9} {'now':>9}   ratio")
-    for load in LOADS:
+    for load in old.bursts:
         ratios = [after / before for before, after in zip(old.bursts[load], new.bursts[load])]
         error = statistics.stdev(ratios) / len(ratios) ** 0.5
         medians = [statistics.median(node.bursts[load]) for node in (old, new)]
@@ -125,6 +178,7 @@ def main():
     earlier = parser.add_mutually_exclusive_group(required=True)
     earlier.add_argument("revision", nargs="?", help="a commit, tag or branch, which is built first")
     earlier.add_argument("--program", type=pathlib.Path, help="the earlier program, if it is built already")
+    parser.add_argument("--new", type=pathlib.Path, help="the program to compare (default: built from the working tree)")
     parser.add_argument("--rounds", type=int, default=60, help="bursts per node and load (default: 60)")
     arguments = parser.parse_args()
     if arguments.rounds < 2:
@@ -134,7 +188,7 @@ def main():
     directory = pathlib.Path(tempfile.mkdtemp())
     nodes = []
     try:
-        program = shutil.copy(build(ROOT), directory / "stead")
+        program = shutil.copy(arguments.new or build(ROOT), directory / "stead")
         old = arguments.program.resolve() if arguments.program else build_revision(arguments.revision)
         for number, node in enumerate((old, program)):
             nodes.append(Node(node, directory / f"node-{number}", 18080 + 10 * number))
@@ -142,6 +196,12 @@ def main():
             for load in LOADS:
                 for node in random.sample(nodes, len(nodes)):
                     node.measure(program, load)
+        for node in nodes:
+            node.deploy_readers()
+        for _ in range(arguments.rounds):
+            for reader in READERS:
+                for node in random.sample(nodes, len(nodes)):
+                    node.measure_lag(program, reader)
         print_table(*nodes)
     finally:
         for node in nodes:
