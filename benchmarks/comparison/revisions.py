@@ -143,7 +143,8 @@ class Node:
         """The microseconds from the response to a command until the reader has its event."""
         entity = f"probe-{random.getrandbits(64)}"
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=timeout_s)) as connection:
-            connection.request("POST", f"/entities/counter/{entity}/increment", "{}", {"content-type": "application/json"})
+            headers = {"content-type": "application/json"}
+            connection.request("POST", f"/entities/counter/{entity}/increment", "{}", headers)
             connection.getresponse().read()
             start = time.perf_counter()
             while time.perf_counter() < start + timeout_s:
@@ -178,7 +179,7 @@ def main():
     earlier = parser.add_mutually_exclusive_group(required=True)
     earlier.add_argument("revision", nargs="?", help="a commit, tag or branch, which is built first")
     earlier.add_argument("--program", type=pathlib.Path, help="the earlier program, if it is built already")
-    parser.add_argument("--new", type=pathlib.Path, help="the program to compare (default: built from the working tree)")
+    parser.add_argument("--new", type=pathlib.Path, help="the later program, if it is built already")
     parser.add_argument("--rounds", type=int, default=60, help="bursts per node and load (default: 60)")
     arguments = parser.parse_args()
     if arguments.rounds < 2:
