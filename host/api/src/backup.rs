@@ -17,6 +17,9 @@ pub enum BackupRequest {
     Replica(NodeId, PartitionId, ReplicaRead),
     /// Return a component.
     Component(ComponentHash),
+    /// Return the part of the collections that follows a position. An empty position begins a full copy. Only
+    /// after [`BackupResponse::CutWithCollections`].
+    Collections(Bytes),
 }
 
 /// What is read from a replica.
@@ -46,8 +49,24 @@ pub enum BackupResponse {
     Export(u64, EntryId),
     /// A chunk or a component.
     Bytes(Bytes),
-    /// The log doesn't have the entries, the export has no more chunks, or no node has the component.
+    /// The log doesn't have the entries, the export has no more chunks, or no node has the component. Or the
+    /// node can't continue at the position in the collections.
     Missing,
+    /// The cut of a cluster that has collections. A program that would leave them out can't decode it.
+    CutWithCollections(Cut),
+    /// A part of the collections.
+    Collections(CollectionsPart),
+}
+
+/// A part of a copy of the collections, or of their later updates. Only nodes know what the bytes mean.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct CollectionsPart {
+    /// Empty if nothing has changed.
+    pub content: Bytes,
+    /// Where the next part begins.
+    pub position: Bytes,
+    /// Whether the parts so far are up to date.
+    pub is_last: bool,
 }
 
 /// A consistent cut: a position in each partition's log. Each message that was handled before the cut was also sent

@@ -88,6 +88,12 @@ impl DeployedType {
         self.description == topic::description()
     }
 
+    /// Whether the name is that of a collection.
+    #[must_use]
+    pub fn is_collection(&self) -> bool {
+        self.manifest.collection.is_some()
+    }
+
     /// The type's subscriptions of all kinds.
     #[must_use]
     pub fn deployed_subscriptions(&self) -> Vec<DeployedSubscription> {

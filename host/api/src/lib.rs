@@ -10,6 +10,7 @@ mod backup;
 mod calls;
 mod cluster_changes;
 mod cluster_status;
+mod collections;
 mod consumer_groups;
 mod deployments;
 mod entities;
@@ -22,7 +23,7 @@ mod traces;
 mod view_number;
 mod views;
 
-pub use backup::{BackupRequest, BackupResponse, Cut, ReplicaRead};
+pub use backup::{BackupRequest, BackupResponse, CollectionsPart, Cut, ReplicaRead};
 pub use calls::{CallError, CallService, CommandReply, DeferredCommand, PossibleRecord};
 pub use cluster_changes::{
     ClusterChangeError, ClusterService, CreatedCluster, DrainResponse, QuorumRecoveryReport,
@@ -31,6 +32,11 @@ pub use cluster_changes::{
 pub use cluster_status::{
     ClusterNode, ClusterPartition, ClusterStatus, MachineMajority, NodeLiveness, QuorumLoss,
     ReplicaMove, TargetPlacement,
+};
+pub use collections::{
+    CollectionCall, CollectionError, CollectionEvent, CollectionEvents, CollectionFuture,
+    CollectionMember, CollectionService, CollectionStatus, CollectionsStatus, FollowedKeys, KeyPage,
+    KeyRange, KeyUpdate, KeyValue,
 };
 pub use consumer_groups::{AckId, AckIdError, Acknowledgement, LeasedEvent};
 pub use deployments::{ComponentInfo, DeployError, DeployedType, TypeService, VersionInfo};
@@ -58,6 +64,7 @@ pub trait Service:
     + FeedService
     + SubscriptionService
     + ViewService
+    + CollectionService
     + StatusService
     + ClusterService
     + Send
@@ -73,6 +80,7 @@ impl<S> Service for S where
         + FeedService
         + SubscriptionService
         + ViewService
+    + CollectionService
         + StatusService
         + ClusterService
         + Send

@@ -52,6 +52,9 @@ pub enum EffectError {
         /// What is wrong.
         reason: String,
     },
+    /// The name of a collection is invalid.
+    #[error("collection: a name has 1 to 64 lower-case letters, digits and hyphens")]
+    CollectionName,
     /// The name of a timer is invalid.
     #[error("name: a timer's name has 1 to 128 bytes and no control characters")]
     TimerName,

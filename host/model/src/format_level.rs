@@ -20,8 +20,10 @@ impl FormatLevel {
     /// The log has deletion marks, rejections, and the due times of timers with a time zone. Nodes discard snapshots,
     /// and report the failures of timers.
     pub const DELETIONS: Self = Self(5);
+    /// Nodes replicate collections. The metadata has their manifests and their roster, and the log has their effects.
+    pub const COLLECTIONS: Self = Self(6);
     /// The highest level that this program supports.
-    pub const LATEST: Self = Self::DELETIONS;
+    pub const LATEST: Self = Self::COLLECTIONS;
 }
 
 impl Default for FormatLevel {

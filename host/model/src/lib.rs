@@ -9,7 +9,10 @@
 mod address;
 mod authentication;
 mod backoff;
+mod canonical_json;
 mod cloud_event;
+pub mod collection;
+mod collection_update;
 mod cron;
 mod deployed_subscription;
 mod description;
@@ -46,9 +49,12 @@ pub use address::{Address, AddressError, ENTITY_ID_BYTES_MAX, EntityId, EntityTy
 pub use authentication::{Authentication, Principal};
 pub use backoff::Backoff;
 pub use cloud_event::RecordedEvent;
+pub use collection::{CollectionSettings, Consistency, CrdtKind};
+pub use collection_update::{CollectionUpdate, UpdateAction, checked_name};
 pub use cron::CronExpression;
 pub use deployed_subscription::DeployedSubscription;
 pub use description::{Description, DescriptionError, EventKind, Operation};
+pub use destinations::collection::CollectionEffect;
 pub use destinations::consumer_group::{ConsumerGroup, GroupEvent};
 pub use destinations::http_request::HttpRequest;
 pub use destinations::message::{Message, MessageResult};

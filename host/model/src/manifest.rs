@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Authentication, ConsumerGroup, DeployedSubscription, Description, Destination, EntityType,
+    Authentication, CollectionSettings, ConsumerGroup, DeployedSubscription, Description, Destination, EntityType,
     SUBSCRIPTIONS_MAX, Subscription, SubscriptionControls, SubscriptionId, Webhook,
     subscription::check_name,
 };
@@ -57,6 +57,9 @@ pub struct Manifest {
     /// HTTP routes in addition to `/entities/…`.
     #[serde(default, rename = "route", skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
+    /// Set if the name is that of a collection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub collection: Option<CollectionSettings>,
 }
 
 /// How entities of a type are isolated from each other.
@@ -138,6 +141,9 @@ pub enum ManifestError {
     /// The settings of authentication are not valid.
     #[error("authentication: {0}")]
     Authentication(&'static str),
+    /// The table `[collection]` is not valid, or doesn't fit the rest.
+    #[error("collection: {0}")]
+    Collection(&'static str),
     /// A host is not valid.
     #[error("http-hosts: {}", host_mistake(.0))]
     HttpHost(String),
@@ -187,6 +193,7 @@ impl Manifest {
             public_events: BTreeSet::new(),
             mcp: false,
             routes: Vec::new(),
+            collection: None,
         }
     }
 
@@ -241,6 +248,9 @@ impl Manifest {
     /// # Errors
     /// The first that is not valid.
     pub fn check(&self, description: &Description) -> Result<(), ManifestError> {
+        if let Some(mistake) = self.collection_mistake(description) {
+            return Err(ManifestError::Collection(mistake));
+        }
         let mut internal = self.internal_commands.iter();
         if let Some(unknown) = internal.find(|name| description.command(name).is_none()) {
             return Err(ManifestError::UnknownInternalCommand(unknown.clone()));
@@ -264,6 +274,20 @@ impl Manifest {
                 .map_err(|reason| ManifestError::Route { path: route.path.clone(), reason })?;
         }
         Ok(())
+    }
+
+    fn collection_mistake(&self, description: &Description) -> Option<&'static str> {
+        match (&self.collection, *description == crate::collection::description()) {
+            (None, false) => None,
+            (None, true) => Some("the manifest needs the table [collection], with a kind"),
+            (Some(_), false) => Some("deploy this manifest with `stead deploy --collection NAME`"),
+            (Some(settings), true) => {
+                let rest = Self { collection: None, authentication: None, ..self.clone() };
+                let has_more = rest != Self::new(self.entity_type.clone());
+                let mistake = "a collection has only the tables [collection] and [authentication]";
+                has_more.then_some(mistake).or(settings.mistake())
+            }
+        }
     }
 
     fn check_subscriptions(&self, description: &Description) -> Result<(), ManifestError> {

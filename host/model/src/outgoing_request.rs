@@ -37,7 +37,7 @@ pub trait Outgoing {
 pub enum Receiver {
     /// An entity.
     Entity(Address),
-    /// Something outside the cluster.
+    /// A collection, or something outside the cluster.
     Service {
         /// The kind of the effect.
         kind: &'static str,

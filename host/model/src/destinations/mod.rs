@@ -4,6 +4,7 @@
 //! `EventDestination` for its table in the manifest. The journal stores an effect as its kind and its body, so a new
 //! destination needs no new format there.
 
+pub mod collection;
 pub mod consumer_group;
 pub mod http_request;
 pub mod message;
@@ -16,6 +17,7 @@ use bytes::Bytes;
 use serde_json::value::RawValue;
 
 use self::{
+    collection::CollectionEffect,
     consumer_group::{ConsumerGroup, GroupEvent},
     http_request::HttpRequest,
     message::{Message, MessageResult, response_body, response_effect},
@@ -33,6 +35,8 @@ pub enum OutgoingRequest {
     Http(Box<HttpRequest>),
     /// An event for a consumer group.
     GroupEvent(GroupEvent),
+    /// An update of a collection.
+    Collection(CollectionEffect),
 }
 
 /// Where a subscription sends events.
@@ -70,13 +74,14 @@ impl Deref for OutgoingRequest {
             Self::Message(message) => message,
             Self::Http(request) => &**request,
             Self::GroupEvent(event) => event,
+            Self::Collection(update) => update,
         }
     }
 }
 
 impl OutgoingRequest {
     /// The kinds of effects that guests may request. Only subscriptions create the others.
-    pub(crate) const GUEST_KINDS: &[&str] = &[Message::KIND, HttpRequest::KIND];
+    pub(crate) const GUEST_KINDS: &[&str] = &[Message::KIND, HttpRequest::KIND, CollectionEffect::KIND];
 
     /// Parses an effect. `None` if it is of another kind.
     ///
@@ -87,6 +92,7 @@ impl OutgoingRequest {
             Message::KIND => Some(Self::Message(Message::parse(&effect.body)?)),
             HttpRequest::KIND => Some(Self::Http(Box::new(HttpRequest::parse(&effect.body)?))),
             GroupEvent::KIND => Some(Self::GroupEvent(GroupEvent::parse(&effect.body)?)),
+            CollectionEffect::KIND => Some(Self::Collection(CollectionEffect::parse(&effect.body)?)),
             _ => None,
         })
     }

@@ -1,0 +1,142 @@
+//! Records of requests, by which a repeated update counts once.
+//!
+//! An update with an idempotency key, or from an effect, adds a record to a hidden collection. A node that has the record
+//! skips the update. Two nodes that can't reach each other may both apply it. Their records then meet under one key, and
+//! show that the updates are [`Duplicates`].
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use serde::{Deserialize, Serialize};
+use stead_model::{EffectId, EntryId, PartitionId};
+use xxhash_rust::xxh3::xxh3_128;
+
+use crate::{Dot, entry::Entry};
+
+/// The hidden collection of the records. No manifest can have such a name.
+pub(crate) const REQUESTS: &str = "$requests";
+/// The hidden collection that says, for each partition, up to where its effects are completed.
+pub(crate) const COMPLETIONS: &str = "$completions";
+
+/// Where an update comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum WriteOrigin {
+    /// A caller without an idempotency key.
+    Anonymous,
+    /// A caller with an idempotency key.
+    Caller {
+        /// The idempotency key.
+        key: Box<str>,
+        /// How long a repetition is recognized.
+        retention_ms: u64,
+    },
+    /// An entity's effect.
+    Effect(EffectPosition),
+}
+
+/// The place of an effect in its partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EffectPosition {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The effect.
+    pub id: EffectId,
+    /// No leader will send an effect before this entry again.
+    pub completed_before: EntryId,
+    /// Whether an earlier leader may have sent the effect.
+    pub is_inherited: bool,
+}
+
+/// What a request has updated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RequestRecord {
+    /// Reveals another update under the same idempotency key.
+    pub digest: u64,
+    pub collection: Arc<str>,
+    pub key: Arc<str>,
+    pub field: Option<Arc<str>>,
+    pub increment: Option<i64>,
+    /// The latest time among the entries that the update has replaced; 0 if there were none.
+    pub replaced_time: u64,
+    pub effect: Option<EffectRecord>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EffectRecord {
+    pub partition: u16,
+    /// The term and index of the effect's log entry.
+    pub entry: (u64, u64),
+    pub is_inherited: bool,
+}
+
+/// The updates by which several nodes have served one request. Together they count once, and not at all if a removal
+/// has seen any of them.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Duplicates {
+    /// At least two, in order.
+    pub dots: Vec<Dot>,
+    /// The updates that have replaced an entry that is later than the request's first update. Each stands in for that
+    /// entry, so it keeps counting. Otherwise two requests that two nodes serve in opposite orders would cancel each other.
+    pub stand_ins: Vec<Dot>,
+    pub collection: Arc<str>,
+    pub key: Arc<str>,
+    pub field: Option<Arc<str>>,
+    pub increment: Option<i64>,
+}
+
+impl Duplicates {
+    /// The duplicates that the records under one idempotency key show.
+    pub fn among(entries: &[Entry]) -> Vec<Self> {
+        if entries.len() < 2 {
+            return Vec::new();
+        }
+        let mut by_digest = BTreeMap::<_, Vec<_>>::new();
+        for (entry, record) in entries.iter().filter_map(|entry| Some((entry, entry.record()?))) {
+            by_digest.entry(record.digest).or_default().push((entry, record));
+        }
+        by_digest.values().filter_map(|records| Self::of(records)).collect()
+    }
+
+    fn of(records: &[(&Entry, &RequestRecord)]) -> Option<Self> {
+        let [(_, record), _, ..] = records else { return None };
+        let first_time = records.iter().map(|(entry, _)| entry.time).min()?;
+        let stand_ins = records.iter().filter(|(_, record)| record.replaced_time >= first_time);
+        Some(Self {
+            dots: records.iter().map(|(entry, _)| entry.dot).collect(),
+            stand_ins: stand_ins.map(|(entry, _)| entry.dot).collect(),
+            collection: Arc::clone(&record.collection),
+            key: Arc::clone(&record.key),
+            field: record.field.clone(),
+            increment: record.increment,
+        })
+    }
+}
+
+impl WriteOrigin {
+    /// The key of the request's record.
+    pub(crate) fn record_key(&self, collection: &str, key: &str) -> Option<Arc<str>> {
+        let text = match self {
+            Self::Anonymous => return None,
+            // Neither a name nor a key has a control character.
+            Self::Caller { key: request, .. } => format!("{collection}\0{key}\0{request}"),
+            Self::Effect(EffectPosition { partition, id, .. }) => format!("{partition}-{id}"),
+        };
+        Some(format!("{:032x}", xxh3_128(text.as_bytes())).into())
+    }
+}
+
+impl EffectPosition {
+    pub(crate) fn record(self) -> EffectRecord {
+        let (partition, entry) = (self.partition.get(), entry_numbers(self.id.entry));
+        EffectRecord { partition, entry, is_inherited: self.is_inherited }
+    }
+}
+
+impl RequestRecord {
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Self>() + 64 + self.key.len() + self.field.as_deref().map_or(0, str::len)
+    }
+}
+
+pub(crate) fn entry_numbers(entry: EntryId) -> (u64, u64) {
+    (entry.term.get(), entry.index.get())
+}
