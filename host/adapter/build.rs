@@ -1,6 +1,6 @@
-//! Builds the template: a component of `placeholder.wat` and `preview1.wat`.
+//! Builds the templates: components of `placeholder.wat` and `preview1.wat`.
 
-use std::{error::Error, path::Path};
+use std::{error::Error, path::PathBuf};
 
 use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 use wit_parser::Resolve;
@@ -19,6 +19,9 @@ const FUNCTIONS: &str = "args_get:ii args_sizes_get:ii clock_res_get:ii clock_ti
 const WASI: &str = "wasi_snapshot_preview1";
 /// The error of all functions on files and sockets.
 const BAD_DESCRIPTOR: u8 = 8;
+/// The import by which the two templates differ.
+const READ_COLLECTION: &str =
+    r#"(import "stead:entity/host@0.1.0" "read-collection" (func (param i32 i32 i32 i32 i32)))"#;
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
@@ -40,6 +43,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     placeholder += include_str!("placeholder.wat");
 
+    let directory = PathBuf::from(std::env::var("OUT_DIR")?);
+    std::fs::write(directory.join("template.wasm"), template(&placeholder, &adapter)?)?;
+    let reader = template(&format!("{READ_COLLECTION}{placeholder}"), &adapter)?;
+    Ok(std::fs::write(directory.join("template_with_collections.wasm"), reader)?)
+}
+
+/// Returns a component that imports only what its two modules import.
+fn template(placeholder: &str, adapter: &str) -> Result<Vec<u8>, Box<dyn Error>> {
     let mut resolve = Resolve::default();
     let mut module = |text: &str, name: &str, wit: &str| -> Result<Vec<u8>, Box<dyn Error>> {
         let (package, mut module) = (resolve.push_str(name, wit)?, wat::parse_str(text)?);
@@ -47,12 +58,12 @@ fn main() -> Result<(), Box<dyn Error>> {
         embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8)?;
         Ok(module)
     };
-    let placeholder = module(&placeholder, "entity.wit", include_str!("wit/entity.wit"))?;
-    let adapter = module(&adapter, "adapter.wit", include_str!("wit/adapter.wit"))?;
+    let placeholder = module(placeholder, "entity.wit", include_str!("wit/entity.wit"))?;
+    let adapter = module(adapter, "adapter.wit", include_str!("wit/adapter.wit"))?;
     let template = ComponentEncoder::default()
         .validate(true)
         .module(&placeholder)?
         .adapter(WASI, &adapter)?
         .encode()?;
-    Ok(std::fs::write(Path::new(&std::env::var("OUT_DIR")?).join("template.wasm"), template)?)
+    Ok(template)
 }

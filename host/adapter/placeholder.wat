@@ -1,4 +1,5 @@
-;; What a module may import of the contract, and what it must export. `build.rs` adds the imports of WASI.
+;; What a module may import of the contract, and what it must export. `build.rs` adds the imports of WASI, and
+;; `read-collection` in one template.
 ;; There are no post-return functions: a module frees the results of a call during its next call.
 
 (import "stead:entity/host@0.1.0" "now" (func (result i64)))

@@ -1,7 +1,8 @@
 //! Turns a WASI preview 1 module into a component, so that Go, C and C++ need no tool besides their compiler.
 //!
-//! All such components differ only in their main module. So `build.rs` creates one component as a template, and
-//! [`componentize`] replaces its main module.
+//! All such components differ only in their main module. So `build.rs` creates a component as a template, and
+//! [`componentize`] replaces its main module. Only a second template imports `read-collection`, because a node without
+//! collections refuses a component with that import.
 
 #![forbid(unsafe_code)]
 
@@ -15,6 +16,10 @@ use wasmparser::{
 };
 
 const TEMPLATE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/template.wasm"));
+const TEMPLATE_WITH_COLLECTIONS: &[u8] =
+    include_bytes!(concat!(env!("OUT_DIR"), "/template_with_collections.wasm"));
+/// The import for which a module needs the second template.
+const READ_COLLECTION: (&str, &str) = ("stead:entity/host@0.1.0", "read-collection");
 /// The exports by which a module is recognized.
 const EXPORTS: [&str; 2] = ["stead:entity/guest@0.1.0#describe", "_initialize"];
 
@@ -38,6 +43,7 @@ pub enum AdapterError {
 /// If the module is not that of an entity type.
 pub fn componentize(module: &[u8]) -> Result<Vec<u8>, AdapterError> {
     let (mut main, mut missing) = (Module::new(), EXPORTS.to_vec());
+    let mut template = TEMPLATE;
     for section in sections(module)? {
         if section.id == SectionId::Export as u8 {
             for export in ExportSectionReader::new(BinaryReader::new(section.data, 0))? {
@@ -45,16 +51,20 @@ pub fn componentize(module: &[u8]) -> Result<Vec<u8>, AdapterError> {
                 missing.retain(|missing| *missing != name);
             }
         }
-        match section.id == SectionId::Import as u8 {
-            true => main.section(&rename_duplicates(section.data)?),
-            false => main.section(&section),
-        };
+        if section.id == SectionId::Import as u8 {
+            if reads_collections(section.data)? {
+                template = TEMPLATE_WITH_COLLECTIONS;
+            }
+            main.section(&rename_duplicates(section.data)?);
+        } else {
+            main.section(&section);
+        }
     }
     if let Some(name) = missing.first() {
         return Err(AdapterError::MissingExport(name));
     }
     let (mut component, mut main) = (Component::new(), Some(main.as_slice()));
-    for RawSection { id, data } in sections(TEMPLATE)? {
+    for RawSection { id, data } in sections(template)? {
         // The main module is the first one.
         let data = main.take_if(|_| id == ComponentSectionId::CoreModule as u8).unwrap_or(data);
         component.section(&RawSection { id, data });
@@ -71,6 +81,16 @@ fn sections(binary: &[u8]) -> Result<Vec<RawSection<'_>>, BinaryReaderError> {
         sections.push(RawSection { id, data: reader.read_bytes(size as usize)? });
     }
     Ok(sections)
+}
+
+fn reads_collections(import_section: &[u8]) -> Result<bool, BinaryReaderError> {
+    for import in ImportSectionReader::new(BinaryReader::new(import_section, 0))?.into_imports() {
+        let import = import?;
+        if (import.module, import.name) == READ_COLLECTION {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Go imports some functions twice, which a component forbids. The adapter exports each function under a second name.
