@@ -17,6 +17,7 @@ type host interface {
 	sender() Sender
 	subject() string
 	claims() []byte
+	readCollection(name, key string) (value []byte, exists bool)
 	beginApply()
 }
 

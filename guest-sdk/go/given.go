@@ -14,13 +14,16 @@ import (
 
 // TestEntity is an entity in a native test. A test can set its fields.
 type TestEntity struct {
-	Now     time.Time
-	Sender  Sender
-	Claims  map[string]any
-	t       testing.TB
-	source  *rand.ChaCha8
-	entity  *activeEntity
-	journal []encoded
+	Now    time.Time
+	Sender Sender
+	Claims map[string]any
+	// Collections has what the entity reads, by collection and key. Updates are among the effects, and don't change it.
+	Collections map[string]map[string]any
+	t           testing.TB
+	source      *rand.ChaCha8
+	entity      *activeEntity
+	journal     []encoded
+	isDeciding  bool
 }
 
 // Outcome is what a command or query has produced.
@@ -38,6 +41,7 @@ type Effect struct{ Kind, JSON string }
 // Given returns an entity with some events, for tests without a node and without WebAssembly.
 func (of Type[State]) Given(t testing.TB, events ...any) *TestEntity {
 	e := &TestEntity{Now: time.UnixMilli(1_700_000_000_000).UTC(), Sender: Sender{Kind: "client"}, Claims: map[string]any{}, t: t, source: rand.NewChaCha8([32]byte{})}
+	e.Collections = map[string]map[string]any{}
 	for _, event := range events {
 		e.journal = append(e.journal, of.definition.encodeEvent(event))
 	}
@@ -50,7 +54,9 @@ func (e *TestEntity) When(name string, argument any) Outcome {
 	e.t.Helper()
 	d := e.entity.definition
 	op := d.operation(name)
+	e.isDeciding = true
 	o, rejection := e.entity.handle(op, op.argument.encode(argument))
+	e.isDeciding = false
 	e.journal = append(e.journal, o.events...)
 	e.checkDeterminism(d)
 	if rejection != nil {
@@ -97,7 +103,15 @@ func (e *TestEntity) now() time.Time     { return e.Now }
 func (e *TestEntity) sender() Sender     { return e.Sender }
 func (e *TestEntity) claims() []byte     { return codec.Encode(e.Claims) }
 func (e *TestEntity) entityType() string { return "test" }
-func (e *TestEntity) beginApply()        {}
+func (e *TestEntity) beginApply()        { e.isDeciding = false }
+
+func (e *TestEntity) readCollection(name, key string) ([]byte, bool) {
+	if !e.isDeciding {
+		panic("a collection can't be read while events are applied, or in an After reply")
+	}
+	value, exists := e.Collections[name][key]
+	return codec.Encode(value), exists
+}
 
 func (e *TestEntity) random(length int) []byte {
 	random := make([]byte, length)

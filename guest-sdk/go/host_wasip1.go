@@ -25,6 +25,11 @@ func hostSubject(result unsafe.Pointer)
 //go:wasmimport stead:entity/host@0.1.0 caller-claims
 func hostClaims(result unsafe.Pointer)
 
+// The linker drops this import unless the entity calls [CollectionReader.Get].
+//
+//go:wasmimport stead:entity/host@0.1.0 read-collection
+func hostReadCollection(name, nameLength, key, keyLength uint32, result unsafe.Pointer)
+
 //go:wasmimport stead:entity/host@0.1.0 begin-apply
 func hostBeginApply()
 
@@ -70,6 +75,12 @@ func (componentHost) subject() string {
 
 func (componentHost) claims() []byte {
 	return importBytes(func() { hostClaims(unsafe.Pointer(&imported.list)) })
+}
+
+func (componentHost) readCollection(name, key string) ([]byte, bool) {
+	n, k := lowerString(name), lowerString(key)
+	value := importBytes(func() { hostReadCollection(n.address, n.length, k.address, k.length, unsafe.Pointer(&imported)) })
+	return value, uint8(imported.tag) == 1
 }
 
 func importBytes(call func()) []byte {

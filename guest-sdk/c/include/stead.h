@@ -79,6 +79,28 @@ void stead_request(stead_context *, stead_http_request);
 void stead_set_timer(stead_context *, stead_timer);
 void stead_cancel_timer(stead_context *, const char *name);
 
+// The value of a key in this node's copy of a deployed collection, or NULL if the key doesn't exist. `stead_from_json`
+// parses it. A collection can't be read while events are applied, or in the handler of STEAD_REPLY_AFTER.
+stead_json stead_collection_get(const stead_context *, const char *collection, const char *key);
+
+// What an update changes. `field` is NULL unless the collection's keys are maps. `ttl_ms` says how long the value or member
+// exists after an increment, set or add; with 0, the collection's manifest decides.
+typedef struct {
+    const char *collection, *key, *field;
+    uint64_t ttl_ms;
+} stead_update;
+
+// An update takes effect once, after the events are stored. So a command doesn't read its own updates.
+// Adds to a counter. The amount may be negative.
+void stead_collection_increment(stead_context *, stead_update, int64_t amount);
+// Sets a flag or a register.
+void stead_collection_set(stead_context *, stead_update, stead_json value);
+// Adds a member to a set, or removes it.
+void stead_collection_add(stead_context *, stead_update, stead_json member);
+void stead_collection_remove(stead_context *, stead_update, stead_json member);
+// Deletes a key, or one field of a map.
+void stead_collection_delete(stead_context *, stead_update);
+
 // Deletes the entity. The next command with its id starts with an empty state.
 typedef enum { STEAD_NOT_DELETED, STEAD_KEEP_EVENTS, STEAD_PURGE_EVENTS } stead_deletion;
 void stead_delete(stead_context *, stead_deletion);

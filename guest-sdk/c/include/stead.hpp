@@ -11,6 +11,7 @@
 #include <tuple>
 
 #include "stead.h"
+#include "stead/collection.hpp"
 #include "stead/types.hpp"
 
 // Defines the entity type of this component from a `stead::Type` or `stead::Workflow`.
@@ -109,6 +110,7 @@ class QueryContext {
     std::string subject() const { return stead_subject(); }
     Json claims() const { return {stead_claims()}; }
     uint64_t now_ms() const { return stead_now_ms(); }
+    CollectionReader collection(const std::string &name) const { return {ctx, name}; }
 
   protected:
     stead_context *ctx;
@@ -124,6 +126,7 @@ class Context : public QueryContext {
     void request(const HttpRequest &request) { stead_request(ctx, request); }
     void set_timer(const Timer &timer) { stead_set_timer(ctx, timer); }
     void cancel_timer(const std::string &name) { stead_cancel_timer(ctx, name.c_str()); }
+    Collection collection(const std::string &name) { return {ctx, name}; }
     void delete_entity(stead_deletion deletion) { stead_delete(ctx, deletion); }
     std::string random_uuid() const { return stead_random_uuid(); }
 

@@ -95,6 +95,29 @@ void stead_cancel_timer(stead_context *ctx, const char *name) {
     add_effect(ctx, "cancel-timer", (member[]){{"name", text(name)}, {}});
 }
 
+stead_json stead_collection_get(const stead_context *, const char *collection, const char *key) {
+    return stead_read_collection(collection, key);
+}
+
+static void add_update(stead_context *ctx, stead_update update, const char *action, stead_json value) {
+    if (update.ttl_ms && (equals(action, "remove") || equals(action, "delete"))) stead_abort("ttl_ms is only for increment, set and add");
+    // The host refuses an empty field. Without the member, the deletion of that field would delete the key.
+    stead_json field = update.field ? STEAD_JSON(stead_string, update.field) : NULL;
+    add_effect(ctx, "update-collection", (member[]){
+        {"collection", text(update.collection)}, {"key", text(update.key)}, {"field", field},
+        {action, equals(value, NULL) ? "null" : value}, {"ttl-ms", number(update.ttl_ms)}, {},
+    });
+}
+
+void stead_collection_increment(stead_context *ctx, stead_update update, int64_t amount) {
+    add_update(ctx, update, "increment", STEAD_JSON(int64_t, amount));
+}
+
+void stead_collection_set(stead_context *ctx, stead_update update, stead_json value) { add_update(ctx, update, "set", value); }
+void stead_collection_add(stead_context *ctx, stead_update update, stead_json item) { add_update(ctx, update, "add", item); }
+void stead_collection_remove(stead_context *ctx, stead_update update, stead_json item) { add_update(ctx, update, "remove", item); }
+void stead_collection_delete(stead_context *ctx, stead_update update) { add_update(ctx, update, "delete", "true"); }
+
 const char *stead_random_uuid(void) {
     uint16_t part[8];
     stead_random(part, sizeof part);

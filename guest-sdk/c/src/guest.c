@@ -32,6 +32,8 @@ IMPORT("entity-type") void host_entity_type(stead_bytes *result);
 IMPORT("command-sender") void host_sender(abi_variant *result);
 IMPORT("caller-subject") void host_subject(stead_bytes *result);
 IMPORT("caller-claims") void host_claims(stead_bytes *result);
+// The linker drops this import unless the entity calls `stead_collection_get`.
+IMPORT("read-collection") void host_read_collection(const char *name, size_t name_size, const char *key, size_t key_size, abi_variant *result);
 IMPORT("log") void host_log(stead_level, const char *message, size_t size);
 IMPORT("begin-apply") void host_begin_apply(void);
 IMPORT("abort") void host_abort(const char *message, size_t size);
@@ -98,6 +100,25 @@ stead_sender stead_command_sender(void) {
     abi_variant sender = {};
     host_sender(&sender);
     return (stead_sender){kinds[sender.tag], stead_arena_text(sender.value)};
+}
+
+// The host accepts only valid UTF-8, which the bytes for U+0000 are not.
+static stead_bytes utf8_of(const char *text) {
+    char *copy = stead_arena_text(bytes_of(text));
+    size_t size = 0;
+    for (const char *next = copy; *next; next++) {
+        bool is_zero = next[0] == '\xC0' && next[1] == '\x80';
+        copy[size++] = is_zero ? 0 : *next;
+        next += is_zero;
+    }
+    return (stead_bytes){copy, size};
+}
+
+stead_json stead_read_collection(const char *collection, const char *key) {
+    stead_bytes name = utf8_of(collection), exact_key = utf8_of(key);
+    abi_variant value = {};
+    host_read_collection(name.data, name.size, exact_key.data, exact_key.size, &value);
+    return value.tag ? stead_arena_text(value.value) : NULL;
 }
 
 static abi_variant optional(const char *text) { return (abi_variant){text && *text, bytes_of(text)}; }

@@ -84,3 +84,4 @@ void stead_record_kind(stead_context *, const stead_member *kind, const void *ev
 // guest.c in a component, test.c in a native test
 
 void stead_begin_apply(void);
+stead_json stead_read_collection(const char *collection, const char *key);

@@ -10,25 +10,42 @@
 
 STEAD_MAP(given_event, stead_json);
 STEAD_LIST(given_events, given_event);
+STEAD_MAP(given_keys, stead_json);
+STEAD_MAP(given_collections, given_keys);
 
 uint64_t stead_test_now_ms = 1700000000000;
 stead_sender stead_test_sender = {"client", ""};
 const char *stead_test_subject = "";
 stead_json stead_test_claims = "{}";
+stead_json stead_test_collections = "{}";
 
 static stead_entity *entity;
 static stead_buffer journal;
+static bool is_deciding;
 
 uint64_t stead_now_ms(void) { return stead_test_now_ms; }
 stead_sender stead_command_sender(void) { return stead_test_sender; }
 const char *stead_subject(void) { return stead_test_subject; }
 stead_json stead_claims(void) { return stead_test_claims; }
 const char *stead_entity_type(void) { return "test"; }
-void stead_begin_apply(void) {}
+void stead_begin_apply(void) { is_deciding = false; }
 void stead_log(stead_level, const char *message) { fprintf(stderr, "%s\n", message); }
 
 void stead_random(void *bytes, size_t size) {
     for (size_t index = 0; index < size; index++) ((unsigned char *)bytes)[index] = rand();
+}
+
+stead_json stead_read_collection(const char *collection, const char *key) {
+    if (!is_deciding) stead_abort("a collection can't be read while events are applied, or in a reply after them");
+    given_collections all = {};
+    if (!stead_from_json(STEAD_TYPE(given_collections), &all, stead_test_collections)) {
+        stead_abort("stead_test_collections has the form {\"collection\": {\"key\": value}}");
+    }
+    const given_keys *keys = given_collections_find(&all, collection);
+    const stead_json *found = keys ? given_keys_find(keys, key) : NULL;
+    stead_json value = found ? stead_to_json(STEAD_TYPE(stead_json), found) : NULL;
+    stead_clear(STEAD_TYPE(given_collections), &all);
+    return value;
 }
 
 void stead_abort(const char *message) {
@@ -84,7 +101,9 @@ static stead_json list_json(stead_buffer list) {
 
 stead_test_outcome stead_when(const char *name, const char *body) {
     if (!entity) entity = replay();
+    is_deciding = true;
     stead_context ctx = stead_entity_handle(entity, bytes_of(name), bytes_of(body));
+    is_deciding = false;
     stead_append(&journal, ctx.events.data, ctx.events.size);
     check_copy(replay(), "a replay");
     stead_entity *restored = stead_entity_create("1");

@@ -1,9 +1,10 @@
 #!/usr/bin/env node
 // Builds the component of a module whose default export is an entity type.
 
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { SourceMap } from 'node:module';
-import { dirname, resolve } from 'node:path';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { componentize } from 'componentize-qjs';
 import { build } from 'esbuild';
@@ -39,10 +40,30 @@ function lineOrigins(code, map) {
   return origins;
 }
 
+/**
+ * The contract that the code needs. A component imports all functions of its contract, and a node without collections
+ * refuses `read-collection`. The SDK's own code must not match the pattern.
+ */
+async function contractFor(code) {
+  const contract = await readFile(inSdk('entity.wit'), 'utf8');
+  return /\.collection\b|\["collection"\]/.test(code) ? contract : contract.replace(/^( *\/\/\/.*\r?\n)* *read-collection:[^;]*;/m, '');
+}
+
+async function componentOf(jsSource) {
+  const directory = await mkdtemp(join(tmpdir(), 'stead-'));
+  try {
+    const witPath = join(directory, 'entity.wit');
+    await writeFile(witPath, await contractFor(jsSource));
+    return (await componentize({ witPath, jsSource, sync: true })).component;
+  } finally {
+    await rm(directory, { recursive: true });
+  }
+}
+
 try {
   const [entry, output] = process.argv.slice(2);
   if (!output) throw new Error('usage: stead-componentize MODULE OUTPUT');
-  const { component } = await componentize({ witPath: inSdk('entity.wit'), jsSource: await bundle(entry), sync: true });
+  const component = await componentOf(await bundle(entry));
   await mkdir(dirname(output), { recursive: true });
   await writeFile(output, component);
 } catch (error) {

@@ -50,6 +50,18 @@ export function decodeStoredEvent(schema, body) {
   }
 }
 
+/** Counters are for arithmetic, so each unsafe integer is a `bigint`, unless the schema needs a `number`. */
+export function decodeCollectionValue(schema, text) {
+  const exact = json.parse(text, undefined, (integer) => !Number.isSafeInteger(Number(integer)));
+  if (!schema) return exact;
+  try {
+    return validate(schema, exact, true);
+  } catch (error) {
+    if (!(error instanceof Mismatch)) throw error;
+    return validate(schema, json.parse(text), true);
+  }
+}
+
 export function encodeState(schema, state) {
   return encodeJson(checkSameFields(state, validate(schema, state)));
 }

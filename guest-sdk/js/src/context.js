@@ -1,6 +1,7 @@
 // What commands and queries get besides the state.
 
 import { encode, encodeJson } from './codec.js';
+import { Collection, CollectionReader } from './collection.js';
 import { find } from './entity_type.js';
 import { parse } from './json.js';
 
@@ -33,6 +34,10 @@ export class QueryContext {
 
   get nowMs() {
     return Number(this.host.now());
+  }
+
+  collection(name) {
+    return new CollectionReader(this.host, name);
   }
 }
 
@@ -72,6 +77,10 @@ export class Context extends QueryContext {
 
   cancelTimer(name) {
     this.#addEffect('cancel-timer', { name });
+  }
+
+  collection(name) {
+    return new Collection(this.host, name, (update) => this.#addEffect('update-collection', update));
   }
 
   delete({ purgeEvents = false } = {}) {

@@ -44,6 +44,8 @@ export interface QueryContext {
   readonly claims: Record<string, unknown>;
   /** Milliseconds since 1970. The time doesn't change during a command or query. */
   readonly nowMs: number;
+  /** A deployed collection, for reading. */
+  collection(name: string): CollectionReader;
 }
 
 /** Collects the events and effects of a command. A rejection drops them. */
@@ -60,6 +62,8 @@ export interface Context<State, Events> extends QueryContext {
   /** Sets a timer. It replaces the entity's timer with the same name. */
   setTimer(timer: Timer): void;
   cancelTimer(name: string): void;
+  /** A deployed collection, for reading and updating. */
+  collection(name: string): Collection;
   /** Deletes the entity. The next command with its id starts with an empty state. */
   delete(options?: { purgeEvents?: boolean }): void;
   /** Returns up to 65,536 cryptographically secure bytes. */
@@ -109,6 +113,36 @@ export interface HttpRequest extends Outgoing {
 export type Timer = { name: string; command: string; body?: unknown } & (
   { atMs: number } | { afterMs: number } | { everyMs: number } | { cron: string }
 );
+
+/** This node's copy of a collection. It can't be read while events are applied, or in an `after` reply. */
+export interface CollectionReader {
+  readonly name: string;
+  /** The value of a key, or `undefined` if the key doesn't exist. An integer beyond 2^53 is a `bigint`. */
+  get(key: string): unknown;
+  /** Throws if the value doesn't fit the schema. Use `z.int()` for a counter, or `z.coerce.bigint()` beyond 2^53. */
+  get<Value extends z.ZodType>(key: string, schema: Value): z.output<Value> | undefined;
+}
+
+/** An update takes effect once, after the events are stored. So `get` doesn't see the updates of the same command. */
+export interface Collection extends CollectionReader {
+  /** Adds to a counter. The amount is a safe integer or a `bigint` of 64 bits, and may be negative. */
+  increment(key: string, amount: number | bigint, options?: UpdateOptions): void;
+  /** Sets a flag or a register. */
+  set(key: string, value: unknown, options?: UpdateOptions): void;
+  /** Adds a member to a set. */
+  add(key: string, member: unknown, options?: UpdateOptions): void;
+  /** Removes a member from a set. */
+  remove(key: string, member: unknown, options?: Pick<UpdateOptions, 'field'>): void;
+  /** Deletes a key, or one field of a map. */
+  delete(key: string, options?: Pick<UpdateOptions, 'field'>): void;
+}
+
+export interface UpdateOptions {
+  /** The field, if the collection's keys are maps. */
+  field?: string;
+  /** How long the value or member exists after this update. */
+  ttlMs?: number;
+}
 
 /** The argument of a command that gets responses. The reply to an HTTP request has `status`, `headers` and `body`. */
 export function response<Reply = unknown, About = unknown>(reply?: z.ZodType<Reply>, context?: z.ZodType<About>): z.ZodType<{

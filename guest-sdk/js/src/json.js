@@ -8,14 +8,15 @@ const LONG_INTEGER = /^(-?\d{16,})(?:\.0+)?$/;
  * Parses JSON, like `JSON.parse`.
  * @param {string} text
  * @param {(key: string, value: unknown) => unknown} [reviver]
+ * @param {(integer: string) => boolean} [isBigint] Which of the integers with 16 or more digits become a `bigint`.
  * @returns {unknown}
  */
-export function parse(text, reviver) {
+export function parse(text, reviver, isBigint = isRounded) {
   const rounded = JSON.parse(text, reviver);
   if (!/\d{16}/.test(text)) return rounded;
   const quoted = text.replace(TOKEN, (token) => {
     const digits = LONG_INTEGER.exec(token)?.[1];
-    return digits && isRounded(digits) ? `"${digits}"` : token;
+    return digits && isBigint(digits) ? `"${digits}"` : token;
   });
   return quoted === text ? rounded : withBigints(rounded, JSON.parse(quoted));
 }

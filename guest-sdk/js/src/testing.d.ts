@@ -10,6 +10,8 @@ export function given<State, Events>(type: EntityType<State, Events>, ...events:
   nowMs: number;
   sender: Sender;
   claims: Record<string, unknown>;
+  /** What the entity reads: `{ likes: { tea: 3 } }`. Updates are among the effects, and don't change these values. */
+  collections: Record<string, Record<string, unknown>>;
   readonly state: State;
   when(command: string, argument?: unknown): {
     events: Event<Events>[];

@@ -5,21 +5,24 @@ import { createHash } from 'node:crypto';
 import { ActiveEntity } from './active_entity.js';
 import { decode, encode, encodeJson } from './codec.js';
 import { find } from './entity_type.js';
-import { parse } from './json.js';
+import { parse, stringify } from './json.js';
 import { decodeText } from './utf8.js';
 
 export const given = (type, ...events) => new Given(type, events);
 
+const own = (object, key) => (Object.hasOwn(object, key) ? object[key] : undefined);
 const request = (name, argument = {}) => ({ name, body: argument instanceof Uint8Array ? argument : encodeJson(argument) });
 
 class Given {
   nowMs = 1_700_000_000_000;
   sender = { kind: 'client', name: '' };
   claims = {};
+  collections = {};
   #type;
   #journal;
   #entity;
   #seed = 0;
+  #isDeciding = false;
   #host = {
     now: () => this.nowMs,
     commandSender: () => ({ tag: this.sender.kind, val: this.sender.name }),
@@ -27,7 +30,8 @@ class Given {
     callerClaims: () => JSON.stringify(this.claims),
     entityType: () => 'test',
     random: (outputLength) => createHash('shake128', { outputLength }).update(`${this.#seed++}`).digest(),
-    beginApply() {},
+    readCollection: (name, key) => this.#readCollection(name, key),
+    beginApply: () => (this.#isDeciding = false),
   };
 
   constructor(type, events) {
@@ -70,10 +74,21 @@ class Given {
     return entity;
   }
 
+  #readCollection(name, key) {
+    if (!this.#isDeciding) throw new Error("a collection can't be read while events are applied, or in an after reply");
+    return stringify(own(own(this.collections, name) ?? {}, key));
+  }
+
   #checked(action) {
     try {
+      this.#isDeciding = true;
       return action();
+    } catch (error) {
+      // The applied events are not recorded. A node reloads the entity, too.
+      if (!this.#isDeciding) this.#entity = this.#replay();
+      throw error;
     } finally {
+      this.#isDeciding = false;
       const restored = new ActiveEntity(this.#type, this.#host, '1', this.#entity.snapshot());
       deepStrictEqual({ afterReplay: this.#replay().state }, { afterReplay: this.state });
       deepStrictEqual({ afterRestore: restored.snapshot() }, { afterRestore: this.#entity.snapshot() });

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any, Callable, Generic, Literal, NamedTuple, TypeVar
 
 from ._codec import encode
+from ._collection import Collection, CollectionReader
 from ._effects import HttpRequest, Message, Timer, members
 
 T = TypeVar("T")
@@ -50,6 +51,10 @@ class QueryContext:
         """Milliseconds since 1970. The time doesn't change during a command or query."""
         return self._host.now_ms()
 
+    def collection(self, name: str) -> CollectionReader:
+        """A deployed collection, for reading."""
+        return CollectionReader(self._host.read_collection, name)
+
 
 class Context(QueryContext):
     """Collects the events and effects of a command. A rejection drops them."""
@@ -81,6 +86,10 @@ class Context(QueryContext):
 
     def cancel_timer(self, name: str) -> None:
         self._effects.append(("cancel-timer", encode({"name": name})))
+
+    def collection(self, name: str) -> Collection:
+        """A deployed collection, for reading and updating."""
+        return Collection(self._host.read_collection, name, self._effects)
 
     def delete(self, *, purge_events: bool = False) -> None:
         """Deletes the entity. The next command with its id starts with an empty state."""

@@ -28,6 +28,13 @@ class Host:
         sender = host.command_sender()
         return Sender(type(sender).__name__.removeprefix("Sender_").lower(), getattr(sender, "value", ""))
 
+    @staticmethod
+    def read_collection(name, key):
+        # `_contract.py` has left the import out.
+        if not hasattr(host, "read_collection"):
+            raise RuntimeError("the build found no use of collections; call the method of the context by its plain name")
+        return host.read_collection(name, key)
+
 
 class LogHandler(logging.Handler):
     def emit(self, record):

@@ -24,11 +24,14 @@ class Outcome:
 class Given:
     """An entity with some events. After each request, a replay and a restored snapshot must lead to the same state.
 
-    A rejection is raised. A test can set `now_ms`, `sender` and `claims`.
+    A rejection is raised. A test can set `now_ms`, `sender` and `claims`. It can set what the entity reads in
+    `collections`, as in `{"likes": {"tea": 3}}`. Updates are among the effects, and don't change these values.
     """
 
     def __init__(self, entity_type, *events, id: str = "1"):
         self.now_ms, self.sender, self.claims = 1_700_000_000_000, Sender("client"), {}
+        self.collections: dict[str, dict[str, Any]] = {}
+        self._is_deciding = False
         self._definition, self._id = entity_type._stead_definition, id
         self._host = SimpleNamespace(
             now_ms=lambda: self.now_ms,
@@ -37,7 +40,8 @@ class Given:
             claims=lambda: json.dumps(self.claims),
             entity_type=lambda: "test",
             random=random.Random(1).randbytes,
-            begin_apply=lambda: None,
+            read_collection=self._read_collection,
+            begin_apply=self._begin_apply,
         )
         self._journal = [self._definition.encode_event(event) for event in events]
         self._entity = self._replay()
@@ -47,9 +51,15 @@ class Given:
         return self._entity.state
 
     def when(self, command: str, body: Any = None, /, **fields) -> Outcome:
+        self._is_deciding = True
         try:
             events, reply, lifecycle, effects = self._entity.handle(command, _argument(body, fields))
             self._journal += events
+        except Exception:
+            # The applied events are not recorded. A node reloads the entity, too.
+            if not self._is_deciding:
+                self._entity = self._replay()
+            raise
         finally:
             self._check_determinism()
         if is_deleted := lifecycle != "continues":
@@ -63,13 +73,24 @@ class Given:
         )
 
     def query(self, query: str, body: Any = None, /, **fields) -> Any:
+        self._is_deciding = True
         try:
             reply = self._entity.query(query, _argument(body, fields))
         finally:
             self._check_determinism()
         return self._definition.queries[query].reply.decode(reply, Mode.EVENT)
 
+    def _read_collection(self, name: str, key: str) -> str | None:
+        if not self._is_deciding:
+            raise RuntimeError("a collection can't be read while events are applied, or in an After reply")
+        values = self.collections.get(name, {})
+        return encode(values[key]).decode() if key in values else None
+
+    def _begin_apply(self) -> None:
+        self._is_deciding = False
+
     def _replay(self):
+        self._begin_apply()
         entity = ActiveEntity(self._definition, self._host, self._id)
         entity.apply(self._journal)
         return entity

@@ -26,6 +26,8 @@ extern uint64_t stead_test_now_ms;
 extern stead_sender stead_test_sender;
 extern const char *stead_test_subject;
 extern stead_json stead_test_claims;
+// What the entity reads, as in {"likes": {"tea": 3}}. Updates are among the effects, and don't change these values.
+extern stead_json stead_test_collections;
 
 // Ends the program unless two texts are equal.
 #define STEAD_EXPECT(found, expected) stead_expect(found, expected, __FILE__, __LINE__)
