@@ -23,6 +23,7 @@ pub(crate) struct LinkedComponent {
     pub(crate) pre: EntityTypePre<StoreData>,
     pub(crate) component_bytes: usize,
     pub(crate) machine_code_bytes: usize,
+    pub(crate) reads_collections: bool,
 }
 
 impl LoadedComponent {
@@ -56,6 +57,12 @@ impl LoadedComponent {
     #[must_use]
     pub fn machine_code_bytes(&self) -> usize {
         self.0.linked.machine_code_bytes
+    }
+
+    /// Whether the component imports `read-collection`. A node without collections can't load such a component.
+    #[must_use]
+    pub fn reads_collections(&self) -> bool {
+        self.0.linked.reads_collections
     }
 
     pub(crate) fn linked(&self) -> &LinkedComponent {

@@ -6,6 +6,10 @@ const PACKAGE: &str = "stead:entity";
 const VERSION: &str = "0.1.0";
 /// Package and version, for error messages.
 pub(crate) const CONTRACT: &str = "stead:entity@0.1.0";
+/// The full name of the interface with the host's functions.
+pub(crate) const HOST_INTERFACE: &str = "stead:entity/host@0.1.0";
+/// The function of that interface that reads collections. Nodes without collections lack it.
+pub(crate) const READ_COLLECTION: &str = "read-collection";
 /// The contract's interfaces that a component may import.
 const IMPORTS: [&str; 2] = ["host", "types"];
 /// The contract's interface that a component must export.

@@ -1,7 +1,8 @@
 //! Converts and validates the results of guests.
 
 use stead_model::{
-    Description, Effect, Event, EventKind, GuestLimits, Lifecycle, Operation, Outcome, Rejection,
+    CollectionEffect, Description, Effect, Event, EventKind, GuestLimits, Lifecycle, Operation,
+    Outcome, Rejection,
 };
 
 use crate::{bindings::stead::entity::types, fault::SandboxFault, log_lines::truncate};
@@ -43,7 +44,10 @@ pub(crate) fn outcome(
     if let Some(event) = outcome.events.iter().find(|e| !description.has_event(&e.name)) {
         return invalid(format!("the event {}", undescribed(&event.name)));
     }
-    if let Some(effect) = outcome.effects.iter().find(|e| !description.effects.contains(&e.kind)) {
+    // SDKs list all their kinds, used or not. With this one, nodes without collections would refuse every component.
+    let is_allowed =
+        |kind: &String| kind == CollectionEffect::KIND || description.effects.contains(kind);
+    if let Some(effect) = outcome.effects.iter().find(|e| !is_allowed(&e.kind)) {
         return invalid(format!("the effect {}", undescribed(&effect.kind)));
     }
     let effects = outcome.effects.into_iter();

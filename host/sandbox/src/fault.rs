@@ -40,6 +40,11 @@ impl Refusal {
     }
 }
 
+/// The error by which a host function ends a call although the guest has done nothing wrong.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct HostFailure(pub(crate) String);
+
 /// Whether the operating system refused something, such as memory or address space.
 pub(crate) fn is_system_error(error: &wasmtime::Error) -> bool {
     error.chain().any(|cause| cause.is::<std::io::Error>() || cause.is::<rustix::io::Errno>())

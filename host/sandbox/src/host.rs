@@ -65,6 +65,10 @@ impl host::Host for StoreData {
         })
     }
 
+    fn read_collection(&mut self, collection: String, key: String) -> Result<Option<String>> {
+        StoreData::read_collection(self, &collection, &key)
+    }
+
     fn log(&mut self, level: Level, message: String) -> Result<()> {
         let level = match level {
             Level::Trace => tracing::Level::TRACE,

@@ -14,6 +14,7 @@ mod address_space;
 mod artifact;
 mod bindings;
 mod cache;
+mod collection_reader;
 mod compile;
 mod component;
 mod contract;
@@ -37,6 +38,7 @@ mod store_data;
 mod trap;
 mod wasi;
 
+pub use collection_reader::{CollectionReadError, CollectionReader};
 pub use compile::compile_worker_main;
 pub use component::LoadedComponent;
 pub use engine::{HOST_STACK_BYTES, worker_stack_bytes};

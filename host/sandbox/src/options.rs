@@ -4,6 +4,8 @@ use std::{fmt, path::PathBuf, process::Command, sync::Arc, time::SystemTime};
 
 use stead_model::{GuestLimits, TimestampMs};
 
+use crate::collection_reader::CollectionReader;
+
 /// Returns the time for guests.
 pub type Clock = Arc<dyn Fn() -> TimestampMs + Send + Sync>;
 /// Fills a slice with random bytes for guests.
@@ -34,6 +36,8 @@ pub struct SandboxOptions {
     pub clock: Clock,
     /// The source of random bytes for guests. It is secure, unless a test replaces it.
     pub randomness: Randomness,
+    /// The collections that guests read. `None` if no collection is deployed.
+    pub collections: Option<Arc<dyn CollectionReader>>,
 }
 
 impl SandboxOptions {
@@ -50,6 +54,7 @@ impl SandboxOptions {
             compiler: Compiler::InProcess,
             clock: Arc::new(system_time),
             randomness: Arc::new(system_randomness),
+            collections: None,
         }
     }
 }

@@ -9,7 +9,7 @@ use std::{
 
 use sha2::{Digest, Sha256};
 use stead_model::{ComponentHash, Description, Effect, EntityType, GuestLimits};
-use wasmtime::component::{Component, HasSelf, Linker};
+use wasmtime::component::{Component, HasSelf, Linker, types::ComponentItem};
 
 use crate::{
     address_space::{MemoryReservation, address_space_bytes, instances_max, mappings_max},
@@ -18,6 +18,7 @@ use crate::{
     cache::Cache,
     compile::LimitedCompiler,
     component::{LinkedComponent, LoadedComponent},
+    contract::{HOST_INTERFACE, READ_COLLECTION},
     convert,
     deadlines::Ticker,
     engine::EngineSettings,
@@ -82,6 +83,7 @@ impl Sandbox {
             memory: Arc::new(MemoryBudget::new(options.memory_bytes_max)),
             clock: Arc::clone(&options.clock),
             randomness: Arc::clone(&options.randomness),
+            collections: options.collections.clone(),
         });
         Ok(Self {
             compiler: LimitedCompiler::new(
@@ -150,6 +152,7 @@ impl Sandbox {
             pre: EntityTypePre::new(pre).map_err(mismatch)?,
             component_bytes: component.len(),
             machine_code_bytes,
+            reads_collections: imports_function(&compiled, HOST_INTERFACE, READ_COLLECTION),
         };
         let description = describe(&linked)?;
         check_effects(&description)?;
@@ -185,6 +188,16 @@ impl Sandbox {
             })
             .ok()
     }
+}
+
+fn imports_function(component: &Component, interface: &str, function: &str) -> bool {
+    let (engine, component_type) = (component.engine(), component.component_type());
+    component_type.imports(engine).any(|(name, import)| match import.ty {
+        ComponentItem::ComponentInstance(instance) if name == interface => {
+            instance.get_export(engine, function).is_some()
+        }
+        _ => false,
+    })
 }
 
 fn check_effects(description: &Description) -> Result<(), LoadError> {

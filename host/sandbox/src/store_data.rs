@@ -7,6 +7,7 @@ use wasmtime::component::ResourceTable;
 use wasmtime_wasi::{filesystem::WasiFilesystemCtx, sockets::WasiSocketsCtx};
 
 use crate::{
+    collection_reader::{self, CollectionReader},
     fault::Refusal,
     limiter::Limiter,
     log_lines::{LineBuffer, escape_control_chars, truncate},
@@ -33,6 +34,7 @@ pub(crate) struct SandboxContext {
     pub(crate) memory: Arc<MemoryBudget>,
     pub(crate) clock: Clock,
     pub(crate) randomness: Randomness,
+    pub(crate) collections: Option<Arc<dyn CollectionReader>>,
 }
 
 /// An output stream of a guest.
@@ -191,6 +193,25 @@ impl StoreData {
         let mut bytes = vec![0; length];
         (self.context.randomness)(&mut bytes);
         Ok(bytes)
+    }
+
+    /// The value of a key in a collection. Unlike the clock, it has no fixed value for a replay: only the entity's own
+    /// code reads collections, so the call can be refused.
+    pub(crate) fn read_collection(
+        &mut self,
+        collection: &str,
+        key: &str,
+    ) -> wasmtime::Result<Option<String>> {
+        if self.is_deterministic {
+            let has_begun_apply = self.phase.allows_nondeterminism();
+            let phase = if has_begun_apply { Phase::Apply } else { self.phase };
+            return Err(Refusal::trap(format!(
+                "the component read a collection while {phase}; the state must depend on the events \
+                 alone, so read the value in a command, and store it in an event"
+            )));
+        }
+        let now_ms = self.now_ms();
+        collection_reader::read(self.context.collections.as_deref(), collection, key, now_ms)
     }
 
     /// A new random id.

@@ -3,7 +3,7 @@
 use wasmtime::{Error, Trap, WasmBacktrace};
 
 use crate::{
-    fault::{Refusal, SandboxFault, is_system_error},
+    fault::{HostFailure, Refusal, SandboxFault, is_system_error},
     log_lines::{escape_control_chars, truncate},
     store_data::StoreData,
 };
@@ -23,6 +23,9 @@ pub(crate) fn fault(error: &Error, data: &StoreData) -> SandboxFault {
     }
     if let Some(refusal) = error.downcast_ref::<Refusal>() {
         return SandboxFault::Trap(shorten(&refusal.0));
+    }
+    if let Some(failure) = error.downcast_ref::<HostFailure>() {
+        return SandboxFault::Host(shorten(&failure.0));
     }
     if is_system_error(error) {
         return SandboxFault::Host(format!("{error:#}"));

@@ -404,6 +404,85 @@ pub mod stead {
                     wit_import1(ptr0.cast_mut(), len0);
                 }
             }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Reads a key from this node's copy of a collection. Returns the value as JSON, or none if the key
+            /// doesn't exist. The value doesn't include the updates that the current command requests.
+            ///
+            /// Traps outside of commands and queries, after `begin-apply`, if the collection is not deployed, and if
+            /// the key is not valid. If the node has no copy yet, the call fails as a fault of the host.
+            #[allow(async_fn_in_trait)]
+            pub fn read_collection(
+                collection: &str,
+                key: &str,
+            ) -> ::core::option::Option<_rt::String> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 3 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 3
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = collection;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = key;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:entity/host@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "read-collection"]
+                        fn wit_import3(
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import3(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import3(ptr0.cast_mut(), len0, ptr1.cast_mut(), len1, ptr2);
+                    let l4 = i32::from(*ptr2.add(0).cast::<u8>());
+                    let result8 = match l4 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l5 = *ptr2
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l6 = *ptr2
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len7 = l6;
+                                let bytes7 = _rt::Vec::from_raw_parts(
+                                    l5.cast(),
+                                    len7,
+                                    len7,
+                                );
+                                _rt::string_lift(bytes7)
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result8
+                }
+            }
         }
         /// The values that host and guest exchange.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
@@ -454,7 +533,7 @@ pub mod stead {
                 }
             }
             /// An action that the entity requests from the host: a message to another entity, an HTTP request to
-            /// another service, or a timer.
+            /// another service, a timer, or an update of a collection.
             /// The host carries it out after the outcome is committed.
             ///
             /// The kinds are open. The host documents each kind's name and the encoding of its body. A
@@ -499,6 +578,15 @@ pub mod stead {
             /// - `command`, and `body` or `body-base64`: as in a message.
             ///
             /// `cancel-timer` cancels the entity's timer with this `name`.
+            ///
+            /// `update-collection` updates a key of a collection, once. It has no response; an update that the
+            /// collection refuses becomes a dead letter. A description needn't list this kind. The body is a JSON object:
+            ///
+            /// - `collection`, and `key`: 1 to 512 bytes without control characters.
+            /// - Exactly one of `increment`, with a signed 64-bit integer; `set`, `add` and `remove`, with a JSON
+            ///   value; and `delete`, with `true`.
+            /// - `field`: the field that is updated, if the key is a map. Optional.
+            /// - `ttl-ms`: when the element expires after `increment`, `set` or `add`. Optional.
             #[derive(Clone)]
             pub struct Effect {
                 /// The kind of effect.
@@ -2555,6 +2643,13 @@ mod _rt {
             unsafe { String::from_utf8_unchecked(bytes) }
         }
     }
+    pub unsafe fn invalid_enum_discriminant<T>() -> T {
+        if cfg!(debug_assertions) {
+            panic!("invalid enum discriminant")
+        } else {
+            unsafe { core::hint::unreachable_unchecked() }
+        }
+    }
     use core::fmt;
     use core::marker;
     use core::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -2677,31 +2772,32 @@ macro_rules! __export_entity_type_impl {
         () = { #[rustfmt::skip] #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.61.1:stead:entity@0.1.0:entity-type:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 1540] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 1585] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x82\x0b\x01A\x02\x01\
-A\x0b\x01B\x15\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05leve\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xaf\x0b\x01A\x02\x01\
+A\x0b\x01B\x18\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05leve\
 l\x03\0\0\x01q\x04\x06client\0\0\x06entity\x01s\0\x05timer\x01s\0\x08response\0\0\
 \x04\0\x06sender\x03\0\x02\x01@\0\0w\x04\0\x03now\x01\x04\x01p}\x01@\x01\x06leng\
 thy\0\x05\x04\0\x06random\x01\x06\x01@\0\0s\x04\0\x0bentity-type\x01\x07\x01@\0\0\
 \x03\x04\0\x0ecommand-sender\x01\x08\x04\0\x0ecaller-subject\x01\x07\x04\0\x0dca\
 ller-claims\x01\x07\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x03log\x01\x09\
 \x01@\0\x01\0\x04\0\x0bbegin-apply\x01\x0a\x01@\x01\x07messages\x01\0\x04\0\x05a\
-bort\x01\x0b\x03\0\x17stead:entity/host@0.1.0\x05\0\x01B\x1a\x01p}\x01r\x02\x04n\
-ames\x04body\0\x04\0\x07request\x03\0\x01\x01r\x02\x04names\x04body\0\x04\0\x05e\
-vent\x03\0\x03\x01r\x02\x04kinds\x04body\0\x04\0\x06effect\x03\0\x05\x01m\x03\x09\
-continues\x16deleted-keeping-events\x16deleted-purging-events\x04\0\x09lifecycle\
-\x03\0\x07\x01p\x04\x01p\x06\x01r\x04\x06events\x09\x05reply\0\x09lifecycle\x08\x07\
-effects\x0a\x04\0\x07outcome\x03\0\x0b\x01k\0\x01r\x04\x06status{\x04codes\x07me\
-ssages\x07details\x0d\x04\0\x09rejection\x03\0\x0e\x01ks\x01r\x06\x04names\x07su\
-mmarys\x0crequest-types\x0erequest-schema\x10\x0areply-types\x0creply-schema\x10\
-\x04\0\x09operation\x03\0\x11\x01r\x04\x04names\x07summarys\x0ccontent-types\x06\
-schema\x10\x04\0\x0aevent-kind\x03\0\x13\x01p\x12\x01p\x14\x01ps\x01r\x07\x07sum\
-marys\x03sdks\x08commands\x15\x07queries\x15\x06events\x16\x07effects\x17\x0csta\
-te-schema\x10\x04\0\x0bdescription\x03\0\x18\x03\0\x18stead:entity/types@0.1.0\x05\
-\x01\x02\x03\0\x01\x07request\x02\x03\0\x01\x05event\x02\x03\0\x01\x07outcome\x02\
-\x03\0\x01\x09rejection\x02\x03\0\x01\x0bdescription\x01B!\x02\x03\x02\x01\x02\x04\
-\0\x07request\x03\0\0\x02\x03\x02\x01\x03\x04\0\x05event\x03\0\x02\x02\x03\x02\x01\
+bort\x01\x0b\x01ks\x01@\x02\x0acollections\x03keys\0\x0c\x04\0\x0fread-collectio\
+n\x01\x0d\x03\0\x17stead:entity/host@0.1.0\x05\0\x01B\x1a\x01p}\x01r\x02\x04name\
+s\x04body\0\x04\0\x07request\x03\0\x01\x01r\x02\x04names\x04body\0\x04\0\x05even\
+t\x03\0\x03\x01r\x02\x04kinds\x04body\0\x04\0\x06effect\x03\0\x05\x01m\x03\x09co\
+ntinues\x16deleted-keeping-events\x16deleted-purging-events\x04\0\x09lifecycle\x03\
+\0\x07\x01p\x04\x01p\x06\x01r\x04\x06events\x09\x05reply\0\x09lifecycle\x08\x07e\
+ffects\x0a\x04\0\x07outcome\x03\0\x0b\x01k\0\x01r\x04\x06status{\x04codes\x07mes\
+sages\x07details\x0d\x04\0\x09rejection\x03\0\x0e\x01ks\x01r\x06\x04names\x07sum\
+marys\x0crequest-types\x0erequest-schema\x10\x0areply-types\x0creply-schema\x10\x04\
+\0\x09operation\x03\0\x11\x01r\x04\x04names\x07summarys\x0ccontent-types\x06sche\
+ma\x10\x04\0\x0aevent-kind\x03\0\x13\x01p\x12\x01p\x14\x01ps\x01r\x07\x07summary\
+s\x03sdks\x08commands\x15\x07queries\x15\x06events\x16\x07effects\x17\x0cstate-s\
+chema\x10\x04\0\x0bdescription\x03\0\x18\x03\0\x18stead:entity/types@0.1.0\x05\x01\
+\x02\x03\0\x01\x07request\x02\x03\0\x01\x05event\x02\x03\0\x01\x07outcome\x02\x03\
+\0\x01\x09rejection\x02\x03\0\x01\x0bdescription\x01B!\x02\x03\x02\x01\x02\x04\0\
+\x07request\x03\0\0\x02\x03\x02\x01\x03\x04\0\x05event\x03\0\x02\x02\x03\x02\x01\
 \x04\x04\0\x07outcome\x03\0\x04\x02\x03\x02\x01\x05\x04\0\x09rejection\x03\0\x06\
 \x02\x03\x02\x01\x06\x04\0\x0bdescription\x03\0\x08\x04\0\x06entity\x03\x01\x01i\
 \x0a\x01@\x01\x02ids\0\x0b\x04\0\x13[constructor]entity\x01\x0c\x01p}\x01j\x01\x0b\
@@ -2726,29 +2822,30 @@ pub use __export_entity_type_impl as export_component;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1099] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xa9\x07\x01A\x02\x01\
-A\x04\x01B\x15\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05leve\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1144] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd6\x07\x01A\x02\x01\
+A\x04\x01B\x18\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05leve\
 l\x03\0\0\x01q\x04\x06client\0\0\x06entity\x01s\0\x05timer\x01s\0\x08response\0\0\
 \x04\0\x06sender\x03\0\x02\x01@\0\0w\x04\0\x03now\x01\x04\x01p}\x01@\x01\x06leng\
 thy\0\x05\x04\0\x06random\x01\x06\x01@\0\0s\x04\0\x0bentity-type\x01\x07\x01@\0\0\
 \x03\x04\0\x0ecommand-sender\x01\x08\x04\0\x0ecaller-subject\x01\x07\x04\0\x0dca\
 ller-claims\x01\x07\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x03log\x01\x09\
 \x01@\0\x01\0\x04\0\x0bbegin-apply\x01\x0a\x01@\x01\x07messages\x01\0\x04\0\x05a\
-bort\x01\x0b\x03\0\x17stead:entity/host@0.1.0\x05\0\x01B\x1a\x01p}\x01r\x02\x04n\
-ames\x04body\0\x04\0\x07request\x03\0\x01\x01r\x02\x04names\x04body\0\x04\0\x05e\
-vent\x03\0\x03\x01r\x02\x04kinds\x04body\0\x04\0\x06effect\x03\0\x05\x01m\x03\x09\
-continues\x16deleted-keeping-events\x16deleted-purging-events\x04\0\x09lifecycle\
-\x03\0\x07\x01p\x04\x01p\x06\x01r\x04\x06events\x09\x05reply\0\x09lifecycle\x08\x07\
-effects\x0a\x04\0\x07outcome\x03\0\x0b\x01k\0\x01r\x04\x06status{\x04codes\x07me\
-ssages\x07details\x0d\x04\0\x09rejection\x03\0\x0e\x01ks\x01r\x06\x04names\x07su\
-mmarys\x0crequest-types\x0erequest-schema\x10\x0areply-types\x0creply-schema\x10\
-\x04\0\x09operation\x03\0\x11\x01r\x04\x04names\x07summarys\x0ccontent-types\x06\
-schema\x10\x04\0\x0aevent-kind\x03\0\x13\x01p\x12\x01p\x14\x01ps\x01r\x07\x07sum\
-marys\x03sdks\x08commands\x15\x07queries\x15\x06events\x16\x07effects\x17\x0csta\
-te-schema\x10\x04\0\x0bdescription\x03\0\x18\x03\0\x18stead:entity/types@0.1.0\x05\
-\x01\x04\0>stead:entity/entity-type-with-all-of-its-exports-removed@0.1.0\x04\0\x0b\
-1\x01\0+entity-type-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0c\
+bort\x01\x0b\x01ks\x01@\x02\x0acollections\x03keys\0\x0c\x04\0\x0fread-collectio\
+n\x01\x0d\x03\0\x17stead:entity/host@0.1.0\x05\0\x01B\x1a\x01p}\x01r\x02\x04name\
+s\x04body\0\x04\0\x07request\x03\0\x01\x01r\x02\x04names\x04body\0\x04\0\x05even\
+t\x03\0\x03\x01r\x02\x04kinds\x04body\0\x04\0\x06effect\x03\0\x05\x01m\x03\x09co\
+ntinues\x16deleted-keeping-events\x16deleted-purging-events\x04\0\x09lifecycle\x03\
+\0\x07\x01p\x04\x01p\x06\x01r\x04\x06events\x09\x05reply\0\x09lifecycle\x08\x07e\
+ffects\x0a\x04\0\x07outcome\x03\0\x0b\x01k\0\x01r\x04\x06status{\x04codes\x07mes\
+sages\x07details\x0d\x04\0\x09rejection\x03\0\x0e\x01ks\x01r\x06\x04names\x07sum\
+marys\x0crequest-types\x0erequest-schema\x10\x0areply-types\x0creply-schema\x10\x04\
+\0\x09operation\x03\0\x11\x01r\x04\x04names\x07summarys\x0ccontent-types\x06sche\
+ma\x10\x04\0\x0aevent-kind\x03\0\x13\x01p\x12\x01p\x14\x01ps\x01r\x07\x07summary\
+s\x03sdks\x08commands\x15\x07queries\x15\x06events\x16\x07effects\x17\x0cstate-s\
+chema\x10\x04\0\x0bdescription\x03\0\x18\x03\0\x18stead:entity/types@0.1.0\x05\x01\
+\x04\0>stead:entity/entity-type-with-all-of-its-exports-removed@0.1.0\x04\0\x0b1\
+\x01\0+entity-type-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0c\
 processed-by\x02\x0dwit-component\x070.258.3\x10wit-bindgen-rust\x060.61.1";
 #[inline(never)]
 #[doc(hidden)]

@@ -8,7 +8,7 @@ use crate::fixture::{
 };
 
 /// Runs a command's action in every phase of replay, and returns the faults.
-fn run_in_replay(
+pub fn run_in_replay(
     component: &LoadedComponent,
     act: &str,
 ) -> Vec<(&'static str, Option<SandboxFault>)> {

@@ -2,6 +2,7 @@
 
 mod address_space;
 mod cache;
+mod collections;
 mod compile_limits;
 mod determinism;
 mod entity_calls;

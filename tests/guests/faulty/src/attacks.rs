@@ -1,4 +1,4 @@
-//! The attacks. Each has a name, some also a number: `NAME` or `NAME=NUMBER`.
+//! The attacks. Each has a name, some also a number: `NAME` or `NAME=NUMBER`. `read:COLLECTION/KEY` reads a key.
 
 use std::{
     collections::HashMap,
@@ -12,6 +12,10 @@ use crate::{Counter, exports::stead::entity::guest::Entity, stead::entity::host}
 
 /// Runs an attack and returns its result.
 pub fn run(name: &str) -> Vec<u8> {
+    if let Some(address) = name.strip_prefix("read:") {
+        let (collection, key) = address.split_once('/').expect("a collection and a key");
+        return host::read_collection(collection, key).unwrap_or("none".into()).into_bytes();
+    }
     let (name, number) = match name.split_once('=') {
         Some((name, number)) => (name, number.parse().expect("a number")),
         None => (name, 0_usize),
@@ -32,6 +36,13 @@ pub fn run(name: &str) -> Vec<u8> {
         "now-twice" => format!("{} {}", host::now(), later(host::now)).into_bytes(),
         "random" => host::random(u32::try_from(number).expect("a length")),
         "entity-type" => host::entity_type().into_bytes(),
+        "read-late" => {
+            host::begin_apply();
+            run("read:echo/a")
+        }
+        "read-loop" => loop {
+            host::read_collection("echo", "a");
+        },
         "wall-clock" => wall_clock(),
         "monotonic-clock" => format!("{:?}", std::time::Instant::now()).into_bytes(),
         "hash-map" => hash_map(),

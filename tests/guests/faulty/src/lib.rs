@@ -131,6 +131,13 @@ impl GuestEntity for Counter {
                         effects: vec![Effect { kind: kind.into(), body: Vec::new() }],
                         ..self.record(Vec::new(), Vec::new())
                     }),
+                    Some(("update", body)) => Ok(Outcome {
+                        effects: vec![Effect {
+                            kind: "update-collection".into(),
+                            body: body.into(),
+                        }],
+                        ..self.record(Vec::new(), Vec::new())
+                    }),
                     Some(("reject", status)) => {
                         Err(reject(status.parse().expect("a status"), "as you wish"))
                     }
