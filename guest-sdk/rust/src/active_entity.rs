@@ -2,7 +2,7 @@
 //! replay.
 
 use crate::{
-    Deletion, Effect, Entity, Event, QueryContext, Rejection, context::Context,
+    Deletion, Entity, Event, QueryContext, Rejection, context::Context, effect::RequestedEffect,
     event::RecordedEvent, host,
 };
 
@@ -12,7 +12,7 @@ pub struct Outcome {
     /// The events, in order.
     pub events: Vec<RecordedEvent>,
     /// The effects, in order.
-    pub effects: Vec<Effect>,
+    pub effects: Vec<RequestedEffect>,
     /// The encoded reply.
     pub reply: Vec<u8>,
     /// Whether the entity is deleted, and what happens to its events.

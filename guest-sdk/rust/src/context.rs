@@ -5,8 +5,8 @@ use std::fmt::Display;
 use serde::Serialize;
 
 use crate::{
-    Effect, Entity, HttpRequest, Message, PendingReply, Reply, Sender, Timer, host,
-    return_type::EncodeAfter,
+    Collection, CollectionMut, Effect, Entity, HttpRequest, Message, PendingReply, Reply, Sender,
+    Timer, effect::RequestedEffect, host, return_type::EncodeAfter,
 };
 
 /// What happens to the events of a deleted entity.
@@ -26,7 +26,7 @@ pub enum Deletion {
 pub struct Context<E: Entity> {
     pub(crate) common: QueryContext,
     pub(crate) events: Vec<E::Event>,
-    pub(crate) effects: Vec<Effect>,
+    pub(crate) effects: Vec<RequestedEffect>,
     pub(crate) deletion: Option<Deletion>,
 }
 
@@ -44,7 +44,7 @@ impl<E: Entity> Context<E> {
     /// Sends a command to another entity, once this command's events are stored. If the command
     /// returns an error, nothing is sent.
     pub fn send(&mut self, message: Message) {
-        self.effects.push(Effect::Send(message));
+        self.effects.push(RequestedEffect::Listed(Effect::Send(message)));
     }
 
     /// Publishes a value to a topic, once this command's events are stored. Subscribers get the values with the same key
@@ -59,17 +59,23 @@ impl<E: Entity> Context<E> {
     /// Sends an HTTP request to a service outside the cluster, once this command's events are stored. If
     /// the command returns an error, nothing is sent.
     pub fn request(&mut self, request: HttpRequest) {
-        self.effects.push(Effect::Request(request));
+        self.effects.push(RequestedEffect::Listed(Effect::Request(request)));
     }
 
     /// Sets a timer. It replaces the entity's timer with the same name.
     pub fn set_timer(&mut self, timer: Timer) {
-        self.effects.push(Effect::SetTimer(timer));
+        self.effects.push(RequestedEffect::Listed(Effect::SetTimer(timer)));
     }
 
     /// Cancels a timer, if the entity has one with this name.
     pub fn cancel_timer(&mut self, name: &str) {
-        self.effects.push(Effect::CancelTimer(name.into()));
+        self.effects.push(RequestedEffect::Listed(Effect::CancelTimer(name.into())));
+    }
+
+    /// Returns a collection, to read and update its keys: `ctx.collection("likes").increment("post-7", 1)`.
+    #[must_use]
+    pub fn collection<'a>(&'a mut self, name: &'a str) -> CollectionMut<'a> {
+        CollectionMut::new(name, &mut self.effects)
     }
 
     /// Returns the events that this command has recorded so far.
@@ -173,7 +179,7 @@ impl<E: Entity> Context<E> {
     }
 }
 
-/// The context of a query: the entity's id and the time.
+/// The context of a query: the entity's id, the time and the collections.
 pub struct QueryContext {
     id: Box<str>,
 }
@@ -212,6 +218,12 @@ impl QueryContext {
     #[must_use]
     pub fn now_ms(&self) -> u64 {
         host::now_ms()
+    }
+
+    /// Returns a collection, to read its keys: `ctx.collection("likes").get::<i64>("post-7")`.
+    #[must_use]
+    pub fn collection<'a>(&'a self, name: &'a str) -> Collection<'a> {
+        Collection::new(name)
     }
 }
 

@@ -1,6 +1,6 @@
 //! What commands ask of the host, besides recording events.
 
-use crate::{HttpRequest, Message, Timer};
+use crate::{CollectionUpdate, HttpRequest, Message, Timer};
 
 /// What a command asks of the host, besides recording events.
 #[derive(Debug, Clone, PartialEq)]
@@ -15,9 +15,33 @@ pub enum Effect {
     CancelTimer(String),
 }
 
-#[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "for components only"))]
+/// An effect of any kind. [`Effect`] can't get more variants, because users may match it exhaustively.
+#[derive(Debug, Clone, PartialEq)]
+pub enum RequestedEffect {
+    /// An effect whose kind the description lists.
+    Listed(Effect),
+    /// An update of a collection. If the description listed its kind, nodes without collections would refuse every
+    /// component.
+    Update(CollectionUpdate),
+}
+
+#[cfg(target_arch = "wasm32")]
+impl RequestedEffect {
+    /// The kind and the body for the host.
+    pub(crate) fn encode(&self) -> (&'static str, Vec<u8>) {
+        match self {
+            Self::Listed(effect) => effect.encode(),
+            Self::Update(update) => (
+                "update-collection",
+                serde_json::to_vec(update).expect("it consists of JSON values"),
+            ),
+        }
+    }
+}
+
+#[cfg(target_arch = "wasm32")]
 impl Effect {
-    /// All kinds of effects.
+    /// The kinds that the description lists.
     pub(crate) const KINDS: [&str; 4] = ["message", "http-request", "set-timer", "cancel-timer"];
 
     /// The kind and the body for the host.

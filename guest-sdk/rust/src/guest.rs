@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, marker::PhantomData};
 
-use crate::{Deletion, Effect, Entity, active_entity::ActiveEntity};
+use crate::{Deletion, Effect, Entity, active_entity::ActiveEntity, effect::RequestedEffect};
 
 /// The bindings of the contract. `tests/guests/sdk-bindings` generates them, so that projects needn't build the generator.
 #[allow(warnings, missing_docs, clippy::all, clippy::restriction)]
@@ -80,8 +80,8 @@ impl<E: Entity> GuestEntity for EntityHandle<E> {
     }
 }
 
-impl From<&Effect> for types::Effect {
-    fn from(effect: &Effect) -> Self {
+impl From<&RequestedEffect> for types::Effect {
+    fn from(effect: &RequestedEffect) -> Self {
         let (kind, body) = effect.encode();
         Self { kind: kind.into(), body }
     }

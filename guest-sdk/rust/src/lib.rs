@@ -125,6 +125,12 @@
 //! [`Context::cancel_timer`] cancels it. Like messages, timers survive failures, and each command takes
 //! effect once.
 //!
+//! # Collections
+//!
+//! A collection has keys whose values are CRDTs, such as counters and sets. Each node has a copy.
+//! [`Context::collection`] and [`QueryContext::collection`] read that copy. A command can also request updates. Each is
+//! applied once, after the command's events are stored.
+//!
 //! # Stream processing
 //!
 //! An entity can subscribe to the events of other types in its `entity.toml`. [`Context::publish`] publishes results to
@@ -137,8 +143,8 @@
 //!
 //! # Queries
 //!
-//! A query takes `&self`, and a [`QueryContext`] if it needs the entity's id or the time. It may
-//! return a reference into the state.
+//! A query takes `&self`, and a [`QueryContext`] if it needs the entity's id, the time or a
+//! collection. It may return a reference into the state.
 //!
 //! # Events and determinism
 //!
@@ -193,7 +199,7 @@
 //! The host limits each call. The defaults are one second, 64 MiB of additional memory, 1,000
 //! events, 4 MiB for an outcome, 1 MiB for a reply and 4 MiB for a snapshot. If a call exceeds a
 //! limit or panics, the caller gets status 500, nothing is stored, and the entity is activated
-//! again. Keep the state small: limit every collection, and reject commands that would exceed the
+//! again. Keep the state small: limit every list and map, and reject commands that would exceed the
 //! limit.
 //!
 //! Don't block, start threads or store anything in statics. Many entities share one instance of
@@ -225,6 +231,8 @@ struct WorkflowsGuide;
 
 mod active_entity;
 mod body;
+mod collection;
+mod collection_update;
 mod context;
 mod description;
 mod effect;
@@ -250,6 +258,8 @@ mod whole_numbers;
 pub mod window;
 pub mod workflow;
 
+pub use collection::{Collection, CollectionMut};
+pub use collection_update::CollectionUpdate;
 pub use context::{After, Context, Deletion, QueryContext};
 pub use description::{Description, EventKind, Operation};
 pub use effect::Effect;

@@ -53,16 +53,18 @@
 mod check;
 mod entities;
 
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use crate::{
-    Deletion, Description, Effect, Entity, HttpRequest, Message, RecordedEvent, Rejection, Sender,
-    Timer,
+    CollectionUpdate, Deletion, Description, Effect, Entity, HttpRequest, Message, RecordedEvent,
+    Rejection, Sender, Timer,
     active_entity::{ActiveEntity, Outcome},
+    effect::RequestedEffect,
     host::Environment,
+    message,
 };
 
 pub use self::entities::Entities;
@@ -158,6 +160,32 @@ impl<E: Entity> Scenario<E> {
     #[must_use]
     pub fn with_claims(mut self, claims: serde_json::Value) -> Self {
         self.environment.claims = claims;
+        self
+    }
+
+    /// Sets the value that the following requests read from a key of a collection. All other keys are missing.
+    ///
+    /// Neither time nor the entity's updates change the value. Check the updates with [`Self::updates`]; the cases of
+    /// `stead test` also apply them.
+    ///
+    /// # Panics
+    /// If the value has no JSON form.
+    #[must_use]
+    pub fn with_value(
+        mut self,
+        collection: &str,
+        key: impl Display,
+        value: impl Serialize,
+    ) -> Self {
+        let json = message::json_of(value).to_string();
+        self.environment.values.insert((collection.into(), key.to_string()), json);
+        self
+    }
+
+    /// Deletes a value of [`Self::with_value`].
+    #[must_use]
+    pub fn without_value(mut self, collection: &str, key: impl Display) -> Self {
+        self.environment.values.remove(&(collection.into(), key.to_string()));
         self
     }
 
@@ -279,6 +307,15 @@ impl<E: Entity> Scenario<E> {
         self.check_effects("cancelled", is_cancelled, names.collect())
     }
 
+    /// Asserts that the latest command requested exactly these updates of collections.
+    #[track_caller]
+    pub fn updates(self, updates: impl IntoIterator<Item = CollectionUpdate>) -> Self {
+        self.check_selected("requested", updates.into_iter().collect(), |effect| match effect {
+            RequestedEffect::Update(update) => Some(update.clone()),
+            RequestedEffect::Listed(_) => None,
+        })
+    }
+
     #[track_caller]
     fn check_effects(
         self,
@@ -286,8 +323,21 @@ impl<E: Entity> Scenario<E> {
         is_of_kind: impl Fn(&Effect) -> bool,
         expected: Vec<Effect>,
     ) -> Self {
+        self.check_selected(verb, expected, |effect| match effect {
+            RequestedEffect::Listed(effect) => is_of_kind(effect).then(|| effect.clone()),
+            RequestedEffect::Update(_) => None,
+        })
+    }
+
+    #[track_caller]
+    fn check_selected<T: PartialEq + Debug>(
+        self,
+        verb: &str,
+        expected: Vec<T>,
+        select: impl Fn(&RequestedEffect) -> Option<T>,
+    ) -> Self {
         let (request, outcome) = self.outcome();
-        let found: Vec<_> = outcome.effects.iter().filter(|e| is_of_kind(e)).cloned().collect();
+        let found: Vec<_> = outcome.effects.iter().filter_map(select).collect();
         assert!(found == expected, "{request} {verb} {found:#?} instead of {expected:#?}");
         self
     }

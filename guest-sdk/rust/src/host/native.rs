@@ -1,12 +1,15 @@
 //! A fake host for native tests. The test sets the time and the random seed, for each thread
 //! separately.
 
-use std::cell::RefCell;
+use std::{cell::RefCell, collections::BTreeMap};
 
 use crate::{Level, Sender};
 
 /// The most random bytes in one call, as in the contract.
 const RANDOM_BYTES_MAX: usize = 65_536;
+
+/// The values of keys as JSON, by collection and key.
+pub(crate) type CollectionValues = BTreeMap<(String, String), String>;
 
 /// The state of the fake host.
 #[derive(Debug, Clone)]
@@ -16,7 +19,8 @@ pub(crate) struct Environment {
     pub(crate) entity_type: String,
     pub(crate) sender: Sender,
     pub(crate) claims: serde_json::Value,
-    /// Whether events are being applied. Time and randomness are refused then.
+    pub(crate) values: CollectionValues,
+    /// Whether events are being applied. Time, randomness and collections are refused then.
     pub(crate) is_applying: bool,
 }
 
@@ -29,6 +33,7 @@ impl Default for Environment {
             entity_type: "test".into(),
             sender: Sender::Client,
             claims: serde_json::json!({}),
+            values: CollectionValues::new(),
             is_applying: false,
         }
     }
@@ -84,6 +89,12 @@ pub(crate) fn subject() -> Option<String> {
 
 pub(crate) fn claims() -> String {
     with_environment("the caller", |environment| environment.claims.to_string())
+}
+
+pub(crate) fn read_collection(collection: &str, key: &str) -> Option<String> {
+    with_environment("a collection", |environment| {
+        environment.values.get(&(collection.into(), key.into())).cloned()
+    })
 }
 
 pub(crate) fn log(level: Level, message: &str) {

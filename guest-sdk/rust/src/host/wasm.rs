@@ -47,3 +47,7 @@ pub(crate) fn subject() -> Option<String> {
 pub(crate) fn claims() -> String {
     host::caller_claims()
 }
+
+pub(crate) fn read_collection(collection: &str, key: &str) -> Option<String> {
+    host::read_collection(collection, key)
+}

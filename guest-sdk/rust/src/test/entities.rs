@@ -2,13 +2,22 @@
 
 #![expect(clippy::indexing_slicing, reason = "a field that a JSON object lacks is read as null")]
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt::Display,
+};
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{Response, Scenario, body_of, given, json_of};
-use crate::{Effect, Entity, Rejection, Sender, active_entity::Outcome, host::Environment};
+use crate::{
+    CollectionUpdate, Effect, Entity, Rejection, Sender,
+    active_entity::Outcome,
+    effect::RequestedEffect,
+    host::{CollectionValues, Environment},
+    message,
+};
 
 /// The most commands that one call delivers.
 const DELIVERED_MAX: usize = 10_000;
@@ -52,6 +61,9 @@ pub struct Entities {
     commands: VecDeque<Command>,
     /// By due time, entity and name.
     timers: BTreeMap<(u64, String, String), Value>,
+    values: CollectionValues,
+    /// The updates of collections that the test hasn't taken yet.
+    updates: Vec<CollectionUpdate>,
 }
 
 /// A command that is to be delivered.
@@ -74,7 +86,12 @@ trait AnyType {
         body: &[u8],
     ) -> Result<Outcome, Rejection>;
 
-    fn query(&mut self, id: &str, query: &str, body: &[u8]) -> Result<Outcome, Rejection>;
+    fn query(
+        &mut self,
+        id: &str,
+        query: &str,
+        values: CollectionValues,
+    ) -> Result<Outcome, Rejection>;
 }
 
 struct EntityType<E: Entity>(BTreeMap<String, Scenario<E>>);
@@ -108,8 +125,16 @@ impl<E: Entity> AnyType for EntityType<E> {
         })
     }
 
-    fn query(&mut self, id: &str, query: &str, body: &[u8]) -> Result<Outcome, Rejection> {
-        self.request(id, |entity| entity.query_bytes(query, body))
+    fn query(
+        &mut self,
+        id: &str,
+        query: &str,
+        values: CollectionValues,
+    ) -> Result<Outcome, Rejection> {
+        self.request(id, |mut entity| {
+            entity.environment.values = values;
+            entity.query_bytes(query, &[])
+        })
     }
 }
 
@@ -129,6 +154,8 @@ impl Entities {
             now_ms: Environment::default().now_ms,
             commands: VecDeque::new(),
             timers: BTreeMap::new(),
+            values: CollectionValues::new(),
+            updates: Vec::new(),
         }
     }
 
@@ -145,6 +172,26 @@ impl Entities {
     pub fn with_service(mut self, service: impl FnMut(&Value) -> Value + 'static) -> Self {
         self.service = Some(Box::new(service));
         self
+    }
+
+    /// Sets the value that all entities read from a key of a collection, like [`Scenario::with_value`].
+    ///
+    /// # Panics
+    /// If the value has no JSON form.
+    pub fn set_value(&mut self, collection: &str, key: impl Display, value: impl Serialize) {
+        let json = message::json_of(value).to_string();
+        self.values.insert((collection.into(), key.to_string()), json);
+    }
+
+    /// Deletes a value of [`Self::set_value`].
+    pub fn delete_value(&mut self, collection: &str, key: impl Display) {
+        self.values.remove(&(collection.into(), key.to_string()));
+    }
+
+    /// Returns the updates of collections that entities have requested since the last call, in order. They don't change
+    /// the values.
+    pub fn take_updates(&mut self) -> Vec<CollectionUpdate> {
+        std::mem::take(&mut self.updates)
     }
 
     /// Sends a command, and delivers all messages that it causes. Returns the reply.
@@ -184,8 +231,9 @@ impl Entities {
     /// If the query is rejected, or the reply has another type.
     #[track_caller]
     pub fn query<T: DeserializeOwned>(&mut self, address: &str, query: &str) -> T {
+        let values = self.values.clone();
         let (entity_type, id) = self.find(address);
-        let outcome = match entity_type.query(&id, query, &[]) {
+        let outcome = match entity_type.query(&id, query, values) {
             Ok(outcome) => outcome,
             Err(error) => panic!("{address} rejected {query:?}: {error:?}"),
         };
@@ -263,17 +311,21 @@ impl Entities {
 
     #[track_caller]
     fn deliver(&mut self, command: &Command) -> Result<Value, Rejection> {
-        let (now_ms, sender) = (self.now_ms, command.sender.clone());
+        let (now_ms, sender, values) = (self.now_ms, command.sender.clone(), self.values.clone());
         let (entity_type, id) = self.find(&command.to);
         let environment = Environment {
             now_ms,
             sender,
+            values,
             entity_type: command.to.split('/').next().unwrap_or_default().into(),
             ..Environment::default()
         };
         let outcome = entity_type.handle(&id, environment, &command.name, &command.body)?;
-        for effect in &outcome.effects {
-            self.carry_out(&command.to, effect);
+        for effect in outcome.effects {
+            match effect {
+                RequestedEffect::Listed(effect) => self.carry_out(&command.to, &effect),
+                RequestedEffect::Update(update) => self.updates.push(update),
+            }
         }
         if outcome.deletion.is_some() {
             self.timers.retain(|(_, address, _), _| *address != command.to);
