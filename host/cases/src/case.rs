@@ -3,11 +3,13 @@
 use std::{collections::BTreeMap, path::Path};
 
 use serde::{Deserialize, Deserializer};
-use stead_model::{Event, Lifecycle, Principal, Sender};
+use stead_model::{EntityType, Event, Lifecycle, Principal, Sender};
 use stead_terminal::{
     CliError, ExactJson,
     text_file::{has_extension, read_text},
 };
+
+use crate::collections::GivenCollection;
 
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
@@ -22,6 +24,9 @@ pub struct Case {
     /// The events that the entity already has.
     #[serde(default)]
     pub given: Vec<GivenEvent>,
+    /// The collections that are deployed, with their initial values.
+    #[serde(default)]
+    pub collections: BTreeMap<EntityType, GivenCollection>,
     /// A part of the reason why the given events must be refused.
     pub replay_error: Option<String>,
     /// The requests, in order.
@@ -53,6 +58,11 @@ pub struct CaseStep {
     pub rejection: Option<BTreeMap<String, ExactJson>>,
     /// A part of the fault's text.
     pub fault: Option<String>,
+    /// The values of some keys after the step's updates, by collection.
+    #[serde(default)]
+    pub collections: BTreeMap<EntityType, BTreeMap<String, ExactJson>>,
+    /// A part of the reason why a collection refuses an update.
+    pub refused_update: Option<String>,
 }
 
 #[derive(Deserialize)]

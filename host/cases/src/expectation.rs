@@ -1,11 +1,14 @@
 //! Compares the result of a request with what its step expects.
 
 use serde_json::json;
-use stead_model::{AddressError, Outcome, Rejection};
+use stead_model::{AddressError, EffectError, Outcome, Rejection};
 use stead_sandbox::SandboxFault;
 use stead_terminal::ExactJson;
 
-use crate::case::CaseStep;
+use crate::{
+    case::CaseStep,
+    collections::{CollectionFailure, Collections},
+};
 
 /// Matches every value.
 const WILDCARD: &str = "<any>";
@@ -22,7 +25,7 @@ pub enum CaseFailure {
     #[error("a snapshot loses a part of the state; after a restore, {0}")]
     AfterRestore(Box<CaseFailure>),
     #[error("wrong {what}\nexpected {expected}\nfound    {found}")]
-    Mismatch { what: &'static str, expected: String, found: String },
+    Mismatch { what: String, expected: String, found: String },
     #[error("the component has no such command or query")]
     UnknownOperation,
     #[error("the events can't be replayed: {0}")]
@@ -33,6 +36,12 @@ pub enum CaseFailure {
         "the state must depend on the events alone, but it differs after {after}\nbefore {before}\nafter  {state}"
     )]
     Nondeterministic { after: &'static str, before: String, state: String },
+    #[error("an update would become a dead letter: {0}")]
+    RefusedUpdate(CollectionFailure),
+    #[error(transparent)]
+    Collection(#[from] CollectionFailure),
+    #[error(transparent)]
+    Effect(#[from] EffectError),
     #[error(transparent)]
     Address(#[from] AddressError),
     #[error(transparent)]
@@ -66,16 +75,37 @@ pub fn check(step: &CaseStep, result: &StepResult) -> Result<(), CaseFailure> {
     )
 }
 
-/// Checks that there is an error, and that its text contains `part`.
-pub fn check_text(
-    what: &'static str,
-    part: &str,
-    found: Option<String>,
+/// Checks the collections after a step. Without `refused-update`, a step expects that they accept all its updates.
+pub fn check_collections(
+    step: &CaseStep,
+    refusals: Vec<CollectionFailure>,
+    collections: &Collections,
+    now_ms: u64,
 ) -> Result<(), CaseFailure> {
+    if let (Some(part), []) = (&step.refused_update, refusals.as_slice()) {
+        return check_text("refused update", part, None);
+    }
+    for refusal in refusals {
+        match &step.refused_update {
+            Some(part) => check_text("refused update", part, Some(refusal.to_string()))?,
+            None => return Err(CaseFailure::RefusedUpdate(refusal)),
+        }
+    }
+    for (name, keys) in &step.collections {
+        for (key, expected) in keys {
+            let found = collections.value(name, key, now_ms)?.unwrap_or_default();
+            compare(&format!("value of {name}/{key}"), Some(expected), &parse(found.as_bytes()))?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that there is an error, and that its text contains `part`.
+pub fn check_text(what: &str, part: &str, found: Option<String>) -> Result<(), CaseFailure> {
     match found {
         Some(text) if text.contains(part) => Ok(()),
         found => Err(CaseFailure::Mismatch {
-            what,
+            what: what.into(),
             expected: part.into(),
             found: found.unwrap_or_else(|| "none".into()),
         }),
@@ -100,14 +130,10 @@ fn check_rejection(step: &CaseStep, rejection: Option<&Rejection>) -> Result<(),
     compare("rejection", Some(&expected.unwrap_or_default()), &found.unwrap_or_default())
 }
 
-fn compare(
-    what: &'static str,
-    expected: Option<&ExactJson>,
-    found: &ExactJson,
-) -> Result<(), CaseFailure> {
+fn compare(what: &str, expected: Option<&ExactJson>, found: &ExactJson) -> Result<(), CaseFailure> {
     match expected.filter(|expected| !matches(expected, found)) {
         Some(expected) => Err(CaseFailure::Mismatch {
-            what,
+            what: what.into(),
             expected: expected.to_string(),
             found: found.to_string(),
         }),

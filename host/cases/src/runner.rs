@@ -8,7 +8,9 @@ use std::{
     },
 };
 
-use stead_model::{EntityId, EntityType, Event, GuestLimits, Outcome, Random, TimestampMs};
+use stead_model::{
+    CollectionEffect, EntityId, EntityType, Event, GuestLimits, Outcome, Random, TimestampMs,
+};
 use stead_sandbox::{
     Entity, Instance, LoadedComponent, Sandbox, SandboxOptions, worker_stack_bytes,
 };
@@ -16,6 +18,7 @@ use stead_terminal::CliError;
 
 use crate::{
     case::{Case, CaseStep},
+    collections::{Collections, SharedCollections},
     expectation::{self, CaseFailure, StepResult},
 };
 
@@ -49,6 +52,7 @@ struct Runner<'a> {
     entity_type: &'a EntityType,
     now_ms: Arc<AtomicU64>,
     seed: Arc<AtomicU64>,
+    collections: Arc<SharedCollections>,
 }
 
 /// The entity of a case.
@@ -67,7 +71,9 @@ impl<'a> Runner<'a> {
     ) -> Result<Self, CliError> {
         let (now_ms, seed) = (Arc::<AtomicU64>::default(), Arc::<AtomicU64>::default());
         let (clock, seeds) = (Arc::clone(&now_ms), Arc::clone(&seed));
+        let collections = Arc::<SharedCollections>::default();
         let options = SandboxOptions {
+            collections: Some(collections.clone()),
             cache_dir,
             cache_bytes_max: CACHE_BYTES_MAX,
             clock: Arc::new(move || TimestampMs(clock.load(Relaxed))),
@@ -80,7 +86,7 @@ impl<'a> Runner<'a> {
         let sandbox = Sandbox::new(options).map_err(|error| CliError::failed(error.to_string()))?;
         let component =
             sandbox.load(component).map_err(|error| CliError::failed(error.to_string()))?;
-        Ok(Self { component, entity_type, now_ms, seed })
+        Ok(Self { component, entity_type, now_ms, seed, collections })
     }
 
     fn run(&self, case: &Case) -> Result<(), CaseFailure> {
@@ -92,6 +98,7 @@ impl<'a> Runner<'a> {
     fn run_once(&self, case: &Case, restores: bool) -> Result<(), CaseFailure> {
         self.now_ms.store(START_MS, Relaxed);
         self.seed.store(1, Relaxed);
+        *self.collections.lock() = Collections::new(&case.collections, START_MS)?;
         let id = EntityId::new(case.id.as_deref().unwrap_or("1"))?;
         let subject = self.activate(id, case.given.iter().map(|event| event.0.clone()).collect());
         if let Some(part) = &case.replay_error {
@@ -126,6 +133,7 @@ impl<'a> Runner<'a> {
         }
         let result = self.request(&mut subject, step)?;
         expectation::check(step, &result)?;
+        self.update_collections(step, &result)?;
         match result {
             Err(_) => return self.activate(subject.id, subject.journal),
             Ok(Ok(outcome)) if outcome.lifecycle.is_deleted() => {
@@ -136,6 +144,18 @@ impl<'a> Runner<'a> {
         }
         subject.check_determinism()?;
         Ok(subject)
+    }
+
+    /// Applies the updates of a step's outcome, and checks what the step expects of the collections.
+    fn update_collections(&self, step: &CaseStep, result: &StepResult) -> Result<(), CaseFailure> {
+        let (mut collections, now_ms) = (self.collections.lock(), self.now_ms.load(Relaxed));
+        let effects = result.iter().flatten().flat_map(|outcome| &outcome.effects);
+        let mut refusals = Vec::new();
+        for effect in effects.filter(|effect| effect.kind == CollectionEffect::KIND) {
+            let update = CollectionEffect::parse(&effect.body)?;
+            refusals.extend(collections.update(&update, now_ms).err());
+        }
+        expectation::check_collections(step, refusals, &collections, now_ms)
     }
 
     fn request(&self, subject: &mut Subject, step: &CaseStep) -> Result<StepResult, CaseFailure> {
