@@ -6,7 +6,8 @@ excluded=positive_data_acceptance,use_after_free,ensure_resource_availability
 effort=(--phases coverage,fuzzing --max-examples 100)
 [ "$1" -gt 0 ] || effort=(--phases fuzzing --max-examples 5)
 for ((seed = 1; seed == 1 || SECONDS < $1; seed++)); do
-    # The query `echo-bytes` takes a body, which the fuzzer doesn't send with GET.
+    # The query `echo-bytes` takes a body, which the fuzzer doesn't send with GET. `look-up` needs collections.
     schemathesis run "$URL/openapi.json" --checks all --exclude-checks $excluded --seed $seed "${effort[@]}" \
-        --exclude-operation-id probe.echo-bytes --suppress-health-check all --warnings off --no-color
+        --exclude-operation-id probe.echo-bytes --exclude-operation-id probe.look-up \
+        --suppress-health-check all --warnings off --no-color
 done

@@ -20,7 +20,7 @@ async fn check(script: &str) {
     let manifest = json!({"type": "open-cart", "mcp": true, "internal-commands": ["discard"]});
     node.deploy(&build_sample("cart", Build::CargoTarget), &manifest).await;
     node.deploy(&component("account", "c"), &json!({"type": "c-account"})).await;
-    let manifest = json!({"type": "probe", "mcp": true, "internal-commands": ["misbehave", "notify", "add", "observe"]});
+    let manifest = json!({"type": "probe", "mcp": true, "internal-commands": ["misbehave", "notify", "add", "observe", "count", "tag", "untag", "read-late"]});
     node.deploy(&guest("probe"), &manifest).await;
     let mut command = shell(
         fixture.path(),

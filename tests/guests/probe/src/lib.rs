@@ -42,6 +42,15 @@ pub struct Observed {
     inner: Inner,
 }
 
+/// The values of one key in four collections.
+#[derive(Serialize, JsonSchema)]
+pub struct Found {
+    flag: Option<bool>,
+    note: Option<Inner>,
+    tags: Vec<String>,
+    scores: BTreeMap<String, i64>,
+}
+
 #[stead_sdk::entity]
 impl Probe {
     #[command]
@@ -138,6 +147,61 @@ impl Probe {
             "recurse" => recurse(),
             "allocate" => drop(black_box(vec![0_u8; 200 << 20])),
             _ => panic!("on purpose"),
+        }
+    }
+
+    /// Amount and reply are decimal text, because not all languages have 64-bit integers in arguments.
+    #[command]
+    fn count(
+        &self,
+        ctx: &mut Context<Self>,
+        key: String,
+        amount: String,
+    ) -> Result<String, Rejection> {
+        let amount = amount.parse().expect("an integer");
+        let mut counts = ctx.collection("counts");
+        counts.increment(&key, amount);
+        if amount == 0 {
+            return Err(Rejection::new("zero", "It is zero."));
+        }
+        Ok(counts.get::<i64>(&key).map_or("none".into(), |count| count.to_string()))
+    }
+
+    #[command]
+    fn tag(&self, ctx: &mut Context<Self>, key: String) {
+        ctx.collection("flags").set(&key, true);
+        ctx.cancel_timer("between");
+        ctx.collection("notes").ttl_ms(1_000).set(&key, Inner { text: "é\"😀".into() });
+        ctx.collection("notes").set("nothing", ());
+        ctx.collection("tags").add(&key, "a");
+        ctx.collection("tags").ttl_ms(2_000).add(&key, "b");
+        ctx.collection("scores").field("x").increment(&key, -2);
+        ctx.collection("scores").field("y").ttl_ms(3_000).increment(&key, 3);
+    }
+
+    #[command]
+    fn untag(&self, ctx: &mut Context<Self>, key: String) {
+        ctx.collection("flags").set(&key, false);
+        ctx.collection("notes").delete(&key);
+        ctx.collection("tags").remove(&key, "a");
+        ctx.collection("scores").field("x").delete(&key);
+    }
+
+    /// Reads a collection after `begin-apply`. The SDK's types prevent that, so this calls the contract directly.
+    #[command]
+    fn read_late(&self, ctx: &mut Context<Self>) -> After<Self, bool> {
+        use stead_sdk::__private::bindings::stead::entity::host::read_collection;
+        ctx.record(ProbeEvent::Stamped);
+        ctx.after(|_| read_collection("counts", "a").is_some())
+    }
+
+    #[query]
+    fn look_up(&self, ctx: &QueryContext, key: String) -> Found {
+        Found {
+            flag: ctx.collection("flags").get(&key),
+            note: ctx.collection("notes").get(&key),
+            tags: ctx.collection("tags").get(&key).unwrap_or_default(),
+            scores: ctx.collection("scores").get(&key).unwrap_or_default(),
         }
     }
 
