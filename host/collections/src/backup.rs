@@ -28,8 +28,15 @@ pub(crate) enum Part {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Position {
     /// The requests of one backup may reach different nodes, so this names the node that has the state.
-    Export { node: NodeId, export: u64, cursor: ChunkCursor },
-    Log { version: VersionVector, history: u128 },
+    Export {
+        node: NodeId,
+        export: u64,
+        cursor: ChunkCursor,
+    },
+    Log {
+        version: VersionVector,
+        history: u128,
+    },
 }
 
 /// Builds a copy from the parts of a backup.
@@ -37,6 +44,7 @@ pub(crate) enum Position {
 pub struct BackupLoader {
     loader: StateLoader,
     state: State,
+    lacks_chunks: bool,
 }
 
 impl Collections {
@@ -60,7 +68,9 @@ impl Collections {
             Err(_) if position.is_empty() => {
                 self.catch_up(deadline).await?;
                 let part = self.backup_chunk(self.own_id, None, ChunkCursor::default()).await;
-                let busy = || CollectionError::Unavailable("other nodes are copying the collections".into());
+                let busy = || {
+                    CollectionError::Unavailable("other nodes are copying the collections".into())
+                };
                 Some(part.ok_or_else(busy)?)
             }
             Err(_) => None,
@@ -70,15 +80,23 @@ impl Collections {
     /// Gets the updates of a majority, which include all completed effects, and of all other nodes that respond.
     async fn catch_up(&self, deadline: Instant) -> Result<(), CollectionError> {
         let round = self.ask_all();
-        self.readable(&Requirements { context: None, consistency: Consistency::Majority, deadline }).await?;
+        self.readable(&Requirements {
+            context: None,
+            consistency: Consistency::Majority,
+            deadline,
+        })
+        .await?;
         let mut versions = std::collections::BTreeMap::new();
         let has_all = self.wait_until(Instant::now() + ALL_NODES_TIMEOUT, |published, peers| {
             let mut has_all = true;
-            for (node, peer) in peers.members(published.roster()).filter(|(_, peer)| peer.responds()) {
+            for (node, peer) in
+                peers.members(published.roster()).filter(|(_, peer)| peer.responds())
+            {
                 if peer.round >= round {
                     versions.entry(node).or_insert_with(|| peer.report.version.clone());
                 }
-                has_all &= versions.get(&node).is_some_and(|v| published.state().version().includes(v));
+                has_all &=
+                    versions.get(&node).is_some_and(|v| published.state().version().includes(v));
             }
             has_all.then_some(())
         });
@@ -126,18 +144,22 @@ impl BackupLoader {
     /// # Errors
     /// If it is damaged, or doesn't follow the earlier ones.
     pub fn push(&mut self, content: &[u8]) -> Result<(), StorageError> {
-        self.try_push(content).ok_or_else(|| StorageError::Io("a part of the backup is damaged".into()))
+        self.try_push(content).ok_or(StorageError::DamagedBackup)
     }
 
     fn try_push(&mut self, content: &[u8]) -> Option<()> {
         match postcard::from_bytes(content).ok()? {
             Part::Chunk(bytes) => {
-                self.state = self.loader.push(postcard::from_bytes(&bytes).ok()?).unwrap_or_default();
+                let state = self.loader.push(postcard::from_bytes(&bytes).ok()?);
+                (self.lacks_chunks, self.state) = (state.is_none(), state.unwrap_or_default());
             }
             Part::Deltas(deltas) => {
                 for bytes in deltas {
                     let delta: Delta = postcard::from_bytes(&bytes).ok()?;
-                    self.state.version().includes(delta.context()).then(|| self.state.apply(&delta))?;
+                    self.state
+                        .version()
+                        .includes(delta.context())
+                        .then(|| self.state.apply(&delta))?;
                 }
             }
         }
@@ -147,13 +169,20 @@ impl BackupLoader {
     /// Writes the copy of a new cluster's first node.
     ///
     /// # Errors
-    /// If the storage fails.
+    /// If the last chunk is missing, or the storage fails.
     pub fn finish(self, storage: Box<dyn Storage>, now_ms: u64) -> Result<(), StorageError> {
-        let Self { state, .. } = self;
+        let Self { state, lacks_chunks, .. } = self;
+        if lacks_chunks {
+            return Err(StorageError::DamagedBackup);
+        }
         // The restored metadata has the roster of the old cluster. This version is later than all of those.
         let (version, epoch) = (now_ms << 16, state.version().epoch());
         let roster = Roster { version, epoch, history: state.history(), ..Roster::default() };
         let confirmed = state.version().clone();
-        Store::new(storage, CollectionOptions::default()).replace(&Durable { state, roster, confirmed })
+        Store::new(storage, CollectionOptions::default()).replace(&Durable {
+            state,
+            roster,
+            confirmed,
+        })
     }
 }

@@ -3,7 +3,9 @@
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// Runs the work on another thread. The simulation has only one thread, and runs it at once.
-pub(crate) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(crate) async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
     if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
         return work();
     }

@@ -93,10 +93,12 @@ impl Collections {
     pub(crate) fn page(&self, state: &State, collection: &str, range: &KeyRange) -> KeyPage {
         let mut page = KeyPage { context: state.context().to_string(), ..KeyPage::default() };
         let (mut bytes, mut last) = (0, None);
-        let keys = state.list(collection, &range.prefix, range.after.as_deref(), self.cluster.now_ms());
+        let keys =
+            state.list(collection, &range.prefix, range.after.as_deref(), self.cluster.now_ms());
         for (nth, (key, value)) in keys.enumerate() {
-            if page.keys.len() >= range.count_max || bytes >= PAGE_BYTES_MAX || nth >= PAGE_SCAN_MAX {
-                return KeyPage { next: last.cloned(), ..page };
+            if page.keys.len() >= range.count_max || bytes >= PAGE_BYTES_MAX || nth >= PAGE_SCAN_MAX
+            {
+                return KeyPage { next: last.map(Arc::clone), ..page };
             }
             last = Some(key);
             bytes += key.len() + value.as_deref().map_or(0, str::len);
@@ -109,7 +111,8 @@ impl Collections {
     #[must_use]
     pub fn caller(&self, idempotency_key: Option<Box<str>>) -> WriteOrigin {
         let retention_ms = as_ms(self.options.key_retention);
-        idempotency_key.map_or(WriteOrigin::Anonymous, |key| WriteOrigin::Caller { key, retention_ms })
+        idempotency_key
+            .map_or(WriteOrigin::Anonymous, |key| WriteOrigin::Caller { key, retention_ms })
     }
 
     /// Updates a key.
@@ -125,7 +128,8 @@ impl Collections {
         let busy = || CollectionError::Unavailable("too many updates wait for the disk".into());
         sent.map_err(|_| busy())?.map_err(|_| self.published().unavailable())?;
         let written = timeout_at(deadline, written).await.ok().and_then(Result::ok);
-        let written = written.ok_or_else(|| unconfirmed("this node's disk has not confirmed it"))??;
+        let written =
+            written.ok_or_else(|| unconfirmed("this node's disk has not confirmed it"))??;
         if consistency != Consistency::Local {
             self.wait_for_copies(&written, consistency, deadline).await?;
         }
@@ -144,7 +148,8 @@ impl Collections {
         let WriteOrigin::Effect(effect) = write.origin else {
             unreachable!("only partitions have terms");
         };
-        let requirements = Requirements { context: None, consistency: Consistency::Majority, deadline };
+        let requirements =
+            Requirements { context: None, consistency: Consistency::Majority, deadline };
         let leadership = (term, self.published().reloads);
         if self.caught_up.lock().get(&effect.partition) != Some(&leadership) {
             // The updates of earlier leaders come first. Otherwise a removal could miss what its entity had added.
@@ -191,7 +196,8 @@ impl Collections {
         let (alive, mut is_held) = (self.cluster.alive_peers(), false);
         self.ask_all();
         let all_have = self.wait_until(Instant::now() + timeout, |published, peers| {
-            let members = peers.members(published.roster()).filter(|(node, _)| alive.contains(node));
+            let members =
+                peers.members(published.roster()).filter(|(node, _)| alive.contains(node));
             let have: Vec<_> =
                 members.map(|(_, peer)| peer.report.version.includes(state.version())).collect();
             is_held = have.contains(&true);
@@ -213,7 +219,8 @@ impl Collections {
         }
         let round = self.ask_all();
         let reports = self.wait_until(deadline, |published, peers| {
-            let fresh = || peers.members(published.roster()).filter(|(_, peer)| peer.round >= round);
+            let fresh =
+                || peers.members(published.roster()).filter(|(_, peer)| peer.round >= round);
             let nodes = fresh().map(|(node, _)| node).chain([self.own_id]);
             let reports = || fresh().map(|(_, peer)| Arc::clone(&peer.report)).collect::<Vec<_>>();
             peers.are_enough(consistency, nodes).then(reports)
@@ -252,7 +259,8 @@ impl Collections {
         let mut published = self.published();
         if !is_ready(&published) {
             drop(published);
-            let has_result = |published: &Published| is_ready(published) || published.failure.is_some();
+            let has_result =
+                |published: &Published| is_ready(published) || published.failure.is_some();
             self.wait_until(*deadline, |published, _| has_result(published).then_some(())).await;
             published = self.published();
         }

@@ -13,7 +13,7 @@ use crate::{
     blocking::run_blocking,
     delta_log::LoggedDelta,
     messages::encode,
-    replica::{Input, Published, Work, Written},
+    replica::{Input, Published, Work, WriteReply, Written},
     store::{Record, Store},
 };
 
@@ -37,7 +37,7 @@ struct Turn {
     is_replaced: bool,
     has_advanced: bool,
     done: Vec<(oneshot::Sender<bool>, bool)>,
-    writes: Vec<(oneshot::Sender<Result<Written, CollectionError>>, Result<Applied, CollectionError>)>,
+    writes: Vec<(WriteReply, Result<Applied, CollectionError>)>,
 }
 
 impl Committer {
@@ -144,7 +144,12 @@ impl Committer {
         }
     }
 
-    fn join(&mut self, from: NodeId, mut other: State, turn: &mut Turn) -> Result<bool, StorageError> {
+    fn join(
+        &mut self,
+        from: NodeId,
+        mut other: State,
+        turn: &mut Turn,
+    ) -> Result<bool, StorageError> {
         self.next.roster().advance(&mut other);
         if !self.accepts_from(from) || !self.next.roster().fits(&other) {
             return Ok(false);
@@ -168,6 +173,9 @@ impl Committer {
             let now_ms = self.replica.cluster.now_ms();
             self.store.storage.keep_unsent(&UnsentUpdates { state, confirmed, now_ms })?;
         }
+        if state.version().epoch() > 0 {
+            tracing::warn!("this node's copy of the collections is outdated, and is replaced");
+        }
         self.next.lost_updates += unsent;
         self.next.reloads += 1;
         turn.joins = vec![(VersionVector::default(), new.version().clone())];
@@ -188,7 +196,8 @@ impl Committer {
         }
         let Collections { options, cluster, .. } = &*self.replica;
         let writer_id = self.replica.writer_id(self.next.reloads);
-        let mut builder = DeltaBuilder::new(&mut self.next.durable.state, writer_id, cluster.now_ms());
+        let mut builder =
+            DeltaBuilder::new(&mut self.next.durable.state, writer_id, cluster.now_ms());
         for input in inputs {
             match input {
                 Input::Write(write, done) => {
@@ -225,7 +234,6 @@ impl Committer {
 
     fn publish(&self, turn: &mut Turn) {
         let replica = &self.replica;
-        let keys = turn.deltas.iter().flat_map(|(delta, _)| delta.keys());
         let mut log = replica.log.lock();
         if turn.is_replaced {
             log.clear();
@@ -245,6 +253,7 @@ impl Committer {
         if replica.changes.receiver_count() > 0
             && !(turn.deltas.is_empty() && turn.joins.is_empty())
         {
+            let keys = turn.deltas.iter().flat_map(|(delta, _)| delta.keys());
             let keys = keys.map(|(collection, key)| (Arc::clone(collection), Arc::clone(key)));
             let _ = replica.changes.send(turn.joins.is_empty().then(|| keys.collect()));
         }

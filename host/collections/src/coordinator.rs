@@ -26,7 +26,8 @@ impl Collections {
         let mut cleanup = new();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let recorded = if self.is_in_use() { self.cluster.recorded_roster().await } else { None };
+            let recorded =
+                if self.is_in_use() { self.cluster.recorded_roster().await } else { None };
             match recorded {
                 Some(recorded) => self.decide(recorded, &mut cleanup).await,
                 None => cleanup = new(),
@@ -94,9 +95,10 @@ impl Collections {
         if cleanup.epochs_left == 0 && !has_absent {
             cleanup.last_at = Instant::now();
         } else if elapsed >= self.options.cleanup_interval {
-            let heard = peers.known.iter().filter(|(_, peer)| {
-                peer.heard_at.elapsed() < self.options.cleanup_interval
-            });
+            let heard = peers
+                .known
+                .iter()
+                .filter(|(_, peer)| peer.heard_at.elapsed() < self.options.cleanup_interval);
             let heard = heard.map(|(node, _)| node).chain(seen.reports.keys());
             // Only one interval is certain to be without a response.
             let absent_ms = as_ms(self.options.cleanup_interval);
@@ -117,7 +119,8 @@ impl Collections {
         }
         self.note_forgotten(node);
         let peers = self.cluster.alive_peers().into_iter();
-        futures::future::join_all(peers.map(|peer| self.cluster.call(peer, Message::Forget(node)))).await;
+        futures::future::join_all(peers.map(|peer| self.cluster.call(peer, Message::Forget(node))))
+            .await;
         let has_left = self.wait_until(Instant::now() + timeout, |published, _| {
             (!published.roster().members.contains_key(&node)).then_some(())
         });

@@ -64,8 +64,14 @@ impl Collections {
             FollowedKeys::Prefix(prefix) => {
                 let range = KeyRange { prefix, after: None, count_max: READ_KEYS_MAX };
                 let (changes, unread) = (self.changes.subscribe(), BTreeSet::new());
-                let follower =
-                    PrefixFollower { replica, collection, changes, range, is_listing: true, unread };
+                let follower = PrefixFollower {
+                    replica,
+                    collection,
+                    changes,
+                    range,
+                    is_listing: true,
+                    unread,
+                };
                 stream::unfold(follower, async |mut all| Some((all.read().await, all))).boxed()
             }
         };
@@ -144,7 +150,8 @@ impl PrefixFollower {
     fn list(&mut self, published: &Published) -> Vec<CollectionEvent> {
         let page = self.replica.page(published.state(), &self.collection, &self.range);
         let reset = self.range.after.is_none().then_some(CollectionEvent::Reset);
-        let values = page.keys.into_iter().map(|(key, value)| CollectionEvent::Value(key, Some(value)));
+        let values =
+            page.keys.into_iter().map(|(key, value)| CollectionEvent::Value(key, Some(value)));
         (self.is_listing, self.range.after) = (page.next.is_some(), page.next);
         let complete = (!self.is_listing).then_some(CollectionEvent::Complete);
         reset.into_iter().chain(values).chain(complete).collect()
@@ -168,7 +175,10 @@ impl PrefixFollower {
 }
 
 /// The last event gets the context.
-fn with_context(events: Vec<CollectionEvent>, published: &Published) -> Vec<(CollectionEvent, Option<String>)> {
+fn with_context(
+    events: Vec<CollectionEvent>,
+    published: &Published,
+) -> Vec<(CollectionEvent, Option<String>)> {
     let mut events: Vec<_> = events.into_iter().map(|event| (event, None)).collect();
     if let Some((_, context)) = events.last_mut() {
         *context = Some(published.state().context().to_string());

@@ -46,7 +46,11 @@ impl Peers {
     }
 
     /// Whether some nodes, each named once, are enough for a consistency.
-    pub fn are_enough(&self, consistency: Consistency, nodes: impl Iterator<Item = NodeId>) -> bool {
+    pub fn are_enough(
+        &self,
+        consistency: Consistency,
+        nodes: impl Iterator<Item = NodeId>,
+    ) -> bool {
         match consistency {
             Consistency::Local => true,
             Consistency::Two => self.nodes.len() == 1 || nodes.count() >= 2,

@@ -77,7 +77,8 @@ impl Storage for RedbStorage {
         let mut file = BufWriter::new(File::create(&path).map_err(io)?);
         for (collection, key) in state.keys_changed_since(confirmed) {
             let value = state.read(collection, key, now_ms);
-            let value = value.map_or(r#""deleted":true"#.into(), |json| format!(r#""value":{json}"#));
+            let value =
+                value.map_or(r#""deleted":true"#.into(), |json| format!(r#""value":{json}"#));
             let (collection, key) = (Value::from(collection), Value::from(key));
             writeln!(file, r#"{{"collection":{collection},"key":{key},{value}}}"#).map_err(io)?;
         }
@@ -100,7 +101,9 @@ fn builder() -> redb::Builder {
 
 fn open(path: &Path) -> Result<Database, StorageError> {
     builder().open(path).map_err(|error| match error {
-        redb::DatabaseError::Storage(redb::StorageError::Corrupted(why)) => StorageError::Damaged(why),
+        redb::DatabaseError::Storage(redb::StorageError::Corrupted(why)) => {
+            StorageError::Damaged(why)
+        }
         redb::DatabaseError::Storage(redb::StorageError::Io(error))
             if error.kind() == std::io::ErrorKind::InvalidData =>
         {

@@ -5,7 +5,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use stead_api::CollectionError;
-use stead_crdt::{Applied, CausalContext, Delta, OutdatedCopy, Report, Roster, State, VersionVector, Write};
+use stead_crdt::{
+    Applied, CausalContext, Delta, OutdatedCopy, Report, Roster, State, VersionVector, Write,
+};
 use stead_model::{NodeId, PartitionId, Term};
 use tokio::{
     sync::{Notify, broadcast, mpsc, oneshot},
@@ -48,21 +50,36 @@ pub(crate) struct Published {
 /// The collection and the key of each change in a commit. `None` if any key may have changed.
 pub(crate) type Changes = Option<Arc<[(Arc<str>, Arc<str>)]>>;
 
+pub(crate) type WriteReply = oneshot::Sender<Result<Written, CollectionError>>;
+
 /// Work for the committer.
 pub(crate) enum Input {
-    Write(Box<Write>, oneshot::Sender<Result<Written, CollectionError>>),
+    Write(Box<Write>, WriteReply),
     /// The sender says whether the work was done.
     Other(Work, oneshot::Sender<bool>),
 }
 
 pub(crate) enum Work {
     /// What another node has pushed.
-    Push { from: NodeId, roster: Option<Roster>, deltas: Vec<(Delta, Bytes)> },
+    Push {
+        from: NodeId,
+        roster: Option<Roster>,
+        deltas: Vec<(Delta, Bytes)>,
+    },
     /// The state of another node.
-    Join { from: NodeId, state: Box<State> },
+    Join {
+        from: NodeId,
+        state: Box<State>,
+    },
     Confirm(VersionVector),
-    Sweep { keys: Vec<(Arc<str>, Arc<str>)>, is_in_charge: bool },
-    Delete { collection: Arc<str>, keys: Vec<Arc<str>> },
+    Sweep {
+        keys: Vec<(Arc<str>, Arc<str>)>,
+        is_in_charge: bool,
+    },
+    Delete {
+        collection: Arc<str>,
+        keys: Vec<Arc<str>>,
+    },
 }
 
 /// A durable update.

@@ -74,7 +74,8 @@ impl Collections {
         let mut replication = Replication { replica: self, node, report, cursor: 0, relay_end: 0 };
         let mut delays = RETRY_DELAYS;
         loop {
-            let (round, before) = (replication.replica.peers.lock().round, Arc::clone(&replication.report));
+            let (round, before) =
+                (replication.replica.peers.lock().round, Arc::clone(&replication.report));
             let was_behind = replication.is_behind(&replication.replica.published());
             let has_reply = replication.exchange(round).await;
             let Replication { replica, report, .. } = &replication;
@@ -85,9 +86,10 @@ impl Collections {
                 replica.wait_until(retry_at, |_, peers| (peers.round > round).then_some(())).await;
             } else {
                 delays.reset();
-                let is_due = replica.wait_until(Instant::now() + HEARTBEAT_INTERVAL, |own, peers| {
-                    (peers.round > round || replication.is_behind(own)).then_some(())
-                });
+                let is_due = replica
+                    .wait_until(Instant::now() + HEARTBEAT_INTERVAL, |own, peers| {
+                        (peers.round > round || replication.is_behind(own)).then_some(())
+                    });
                 is_due.await;
             }
         }
@@ -145,9 +147,8 @@ impl Replication {
         let log = self.replica.log.lock();
         let from = if self.takes_deltas(&published) { self.cursor } else { log.end() };
         let missing = log.missing_in(&self.report.version, from);
-        let due = missing.filter(|(index, delta)| {
-            *index < self.relay_end || delta.last_dot.writer == writer
-        });
+        let due = missing
+            .filter(|(index, delta)| *index < self.relay_end || delta.last_dot.writer == writer);
         let deltas = DeltaLog::select(due).deltas;
         (Message::Push { roster_version: own.version, roster, deltas }, log.end())
     }

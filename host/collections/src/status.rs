@@ -17,7 +17,8 @@ impl Collections {
             keys: usage.keys as u64,
             bytes: usage.bytes as u64,
         });
-        let oldest_ms = self.log.lock().missing_in(&confirmed, 0).next().map(|(_, delta)| delta.time_ms);
+        let oldest_ms =
+            self.log.lock().missing_in(&confirmed, 0).next().map(|(_, delta)| delta.time_ms);
         let is_serving = published.is_member(self.own_id) || !self.is_in_use();
         let has_problem = published.failure.is_some() || !is_serving;
         CollectionsStatus {
@@ -50,7 +51,8 @@ impl Collections {
 
     /// The dots that a majority has, as far as is known.
     pub(crate) fn confirmed(&self, published: &Published) -> VersionVector {
-        let (mut confirmed, own) = (published.durable.confirmed.clone(), published.state().version());
+        let (mut confirmed, own) =
+            (published.durable.confirmed.clone(), published.state().version());
         self.peers.lock().confirm(&mut confirmed, (self.own_id, own), published.roster());
         confirmed
     }

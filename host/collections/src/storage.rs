@@ -42,12 +42,17 @@ pub struct UnsentUpdates<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StorageError {
     /// The disk or the database has failed.
-    #[error("the file of the collections can't be read or written: {0}; correct that, and restart the node")]
+    #[error(
+        "the file of the collections can't be read or written: {0}; correct that, and restart the node"
+    )]
     Io(String),
-    /// A row or a part of a backup is missing or changed.
+    /// A row is missing or changed.
     #[error(
         "the collections are damaged: {0}; stop the node and move collections.redb out of its data directory, \
          and it loads the copy of another node"
     )]
     Damaged(String),
+    /// A part of a backup is missing or changed.
+    #[error("the collections in the backup are damaged or incomplete; restore an earlier backup")]
+    DamagedBackup,
 }

@@ -184,7 +184,8 @@ impl Store {
             confirmed: confirmed.clone(),
         };
         let (state, cursor) = (state.clone(), ChunkCursor::default());
-        (self.next, self.log_bytes) = (Some(NextCheckpoint { checkpoint, state, cursor, index: 0 }), 0);
+        (self.next, self.log_bytes) =
+            (Some(NextCheckpoint { checkpoint, state, cursor, index: 0 }), 0);
     }
 
     /// Adds the next chunk, if a checkpoint is being written. The last chunk replaces the previous checkpoint.

@@ -30,9 +30,11 @@ impl Collections {
         if !published.is_member(self.own_id) || published.state().sweep_size() == 0 {
             return 0;
         }
-        let is_in_charge = self.peers.lock().members(published.roster()).all(|(node, peer)| {
-            self.own_id < node || !peer.responds()
-        });
+        let is_in_charge = self
+            .peers
+            .lock()
+            .members(published.roster())
+            .all(|(node, peer)| self.own_id < node || !peer.responds());
         let (writer_id, now_ms) = (self.writer_id(published.reloads), self.cluster.now_ms());
         let keys: Vec<_> = run_blocking(move || {
             let keys = published.state().keys_to_sweep(Sweep { writer_id, now_ms, is_in_charge });

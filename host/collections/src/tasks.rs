@@ -37,7 +37,9 @@ impl Collections {
         options: CollectionOptions,
     ) -> (Arc<Self>, BoxFuture<'static, ()>) {
         let (mut store, own_id) = (Store::new(storage, options.clone()), cluster.own_id());
-        let loaded = store.load().inspect_err(|error| tracing::error!(%error, "this node serves no collections"));
+        let loaded = store
+            .load()
+            .inspect_err(|error| tracing::error!(%error, "this node serves no collections"));
         let failure = loaded.as_ref().err().map(ToString::to_string);
         let Loaded { mut durable, base, deltas } = loaded.unwrap_or_default();
         if durable.roster.members.is_empty() && durable.roster.fits(&durable.state) {
@@ -46,7 +48,9 @@ impl Collections {
         }
         let mut log = DeltaLog::default();
         log.skip(&VersionVector::default(), &base);
-        deltas.into_iter().for_each(|(delta, bytes)| log.push(LoggedDelta::new(&delta, bytes), usize::MAX));
+        deltas
+            .into_iter()
+            .for_each(|(delta, bytes)| log.push(LoggedDelta::new(&delta, bytes), usize::MAX));
         log.enter(durable.state.version().epoch());
         let next = Published { durable, failure, ..Published::default() };
         let (inputs, received) = mpsc::channel(INPUTS_MAX);
@@ -64,11 +68,19 @@ impl Collections {
             exports: Default::default(),
             caught_up: Default::default(),
         });
-        let (committer, this) = (Committer { replica: Arc::clone(&replica), store, next }, Arc::clone(&replica));
+        let (committer, this) =
+            (Committer { replica: Arc::clone(&replica), store, next }, Arc::clone(&replica));
         let run = async move {
             let mut tasks = JoinSet::new();
             tasks.spawn(committer.run(received));
-            let others = async { tokio::join!(this.follow_nodes(), this.load_states(), this.coordinate(), this.sweep()) };
+            let others = async {
+                tokio::join!(
+                    this.follow_nodes(),
+                    this.load_states(),
+                    this.coordinate(),
+                    this.sweep()
+                )
+            };
             tokio::join!(this.watch(tasks), others);
         };
         (replica, Box::pin(run))
@@ -90,9 +102,13 @@ impl Collections {
         loop {
             if self.is_in_use() {
                 let (nodes, alive) = (self.cluster.nodes().await, self.cluster.alive_peers());
-                running.extract_if(.., |node, _| !alive.contains(node)).for_each(|(_, task)| task.abort());
+                running
+                    .extract_if(.., |node, _| !alive.contains(node))
+                    .for_each(|(_, task)| task.abort());
                 for node in &alive {
-                    running.entry(*node).or_insert_with(|| tasks.spawn(Arc::clone(self).replicate_to(*node)));
+                    running
+                        .entry(*node)
+                        .or_insert_with(|| tasks.spawn(Arc::clone(self).replicate_to(*node)));
                 }
                 while tasks.try_join_next().is_some() {}
                 let published = self.published();

@@ -66,7 +66,12 @@ impl Collections {
         if let Reply::Chunk { export, chunk } = reply { Some((export, chunk)) } else { None }
     }
 
-    async fn request_chunk(&self, node: NodeId, export: Option<u64>, cursor: ChunkCursor) -> Option<Reply> {
+    async fn request_chunk(
+        &self,
+        node: NodeId,
+        export: Option<u64>,
+        cursor: ChunkCursor,
+    ) -> Option<Reply> {
         // Each request for a first chunk may begin an export.
         for _ in 0..export.map_or(1, |_| CHUNK_ATTEMPTS_MAX) {
             let message = Message::Chunk { export, cursor: cursor.clone() };

@@ -38,7 +38,8 @@ impl<'a> Counter<'a> {
     /// Whether an increment is in the rest of a total.
     fn counts(&self, increment: Dot) -> bool {
         let total = self.entries.iter().find(|total| sums(total, increment));
-        total.is_some_and(|total| self.reset_of(total).is_none_or(|reset| reset.through < increment))
+        total
+            .is_some_and(|total| self.reset_of(total).is_none_or(|reset| reset.through < increment))
     }
 
     /// What the selected dots add to the totals, although they are duplicates.
@@ -118,7 +119,8 @@ pub(crate) fn fold(entries: &[Entry], duplicates: &[Duplicates], epoch: u32) -> 
         None => entry.is_total() && entry.dot.is_folded_in(epoch),
     };
     let count_min = if duplicates.is_empty() { 2 } else { 1 };
-    let has_parts = |counter: &[Entry]| counter.iter().filter(|e| is_folded(e)).count() >= count_min;
+    let has_parts =
+        |counter: &[Entry]| counter.iter().filter(|e| is_folded(e)).count() >= count_min;
     if !entry::elements(entries).any(has_parts) {
         return None;
     }

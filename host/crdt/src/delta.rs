@@ -35,11 +35,13 @@ pub(crate) struct Change {
 pub(crate) enum Scope {
     Key,
     Field(Arc<str>),
-    /// Each element as its field and its member.
-    Elements(Vec<(Option<Arc<str>>, Option<Arc<str>>)>),
+    Elements(Vec<OwnedElement>),
     /// The totals of the change's own writer in these fields.
     OwnTotals(Vec<Option<Arc<str>>>),
 }
+
+/// A field, and a member of a set.
+type OwnedElement = (Option<Arc<str>>, Option<Arc<str>>);
 
 impl Delta {
     /// What a copy must have seen before it applies the delta.

@@ -51,7 +51,9 @@ pub enum Refusal {
     #[error("{0}")]
     Limit(String),
     /// The node's memory for collections is used up.
-    #[error("the collections use all of memory.collections-max; delete keys, or raise that setting")]
+    #[error(
+        "the collections use all of memory.collections-max; delete keys, or raise that setting"
+    )]
     Memory,
     /// The idempotency key belongs to another update.
     #[error("the idempotency key was used for another update of this key")]
@@ -135,7 +137,8 @@ impl<'a> DeltaBuilder<'a> {
             return Ok(true);
         }
         let records = record_key.map_or(&[][..], |key| self.state.entries(REQUESTS, key));
-        let mut digests = records.iter().filter_map(|entry| Some(entry.record()?.digest)).peekable();
+        let mut digests =
+            records.iter().filter_map(|entry| Some(entry.record()?.digest)).peekable();
         if digests.peek().is_none() {
             return Ok(false);
         }
@@ -149,7 +152,12 @@ impl<'a> DeltaBuilder<'a> {
         if is_present { view.counter_value(element) } else { 0 }
     }
 
-    fn check_limits(&self, write: &Write, view: KeyView<'_>, bytes_max: usize) -> Result<(), Refusal> {
+    fn check_limits(
+        &self,
+        write: &Write,
+        view: KeyView<'_>,
+        bytes_max: usize,
+    ) -> Result<(), Refusal> {
         let Write { collection, settings, update, .. } = write;
         if update.action.is_removal() {
             return Ok(());
@@ -157,13 +165,17 @@ impl<'a> DeltaBuilder<'a> {
         let (element, limit) = (element_of(write, view), |text| Err(Refusal::Limit(text)));
         let keys_max = settings.keys_max;
         if view.entries.is_empty() && self.state.usage(collection).keys as u64 >= keys_max {
-            return limit(format!("{collection} has {keys_max} keys; delete some, or raise keys-max"));
+            return limit(format!(
+                "{collection} has {keys_max} keys; delete some, or raise keys-max"
+            ));
         }
         if element.is_empty()
             && view.entries.len() >= ELEMENTS_MAX
             && entry::elements(view.entries).count() >= ELEMENTS_MAX
         {
-            return limit(format!("a key may have {ELEMENTS_MAX} members and fields; use more keys"));
+            return limit(format!(
+                "a key may have {ELEMENTS_MAX} members and fields; use more keys"
+            ));
         }
         let text_bytes = |entries: &[Entry]| entries.iter().map(Entry::text_bytes).sum::<usize>();
         let new_bytes = update.field.as_deref().map_or(0, str::len) + update.action.value().len();
@@ -184,7 +196,8 @@ impl<'a> DeltaBuilder<'a> {
     fn plan(&self, write: &Write, kind: CrdtKind, view: KeyView<'_>) -> Option<Change> {
         let Write { collection, key, update: CollectionUpdate { field, action, .. }, .. } = write;
         let (dot, now_ms, element) = (self.next_dot(), self.delta.time_ms, element_of(write, view));
-        let whole = |member: Option<&Arc<str>>| Scope::Elements(vec![(field.clone(), member.cloned())]);
+        let whole =
+            |member: Option<&Arc<str>>| Scope::Elements(vec![(field.clone(), member.cloned())]);
         let (scope, content) = match action {
             UpdateAction::Delete => (field.clone().map_or(Scope::Key, Scope::Field), None),
             UpdateAction::Remove(member) => (whole(Some(member)), None),
@@ -250,8 +263,10 @@ impl<'a> DeltaBuilder<'a> {
             replaced_time: latest_time(element),
             effect,
         };
-        let (time, entry) = (self.time_after(element), self.hidden(Content::Request(record.into())));
-        let (removes, adds) = (Scope::Elements(Vec::new()), vec![Entry { time, expires_at, ..entry }]);
+        let (time, entry) =
+            (self.time_after(element), self.hidden(Content::Request(record.into())));
+        let (removes, adds) =
+            (Scope::Elements(Vec::new()), vec![Entry { time, expires_at, ..entry }]);
         Change { collection: REQUESTS.into(), key: record_key, removes, adds }
     }
 

@@ -26,7 +26,10 @@ pub(crate) struct Entry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Content {
     /// The sum of one writer's increments of a counter, from the dot with the number `since` on.
-    Total { since: u64, amount: i128 },
+    Total {
+        since: u64,
+        amount: i128,
+    },
     /// A deletion of a counter has seen a part of a total.
     Reset(Box<Reset>),
     Flag(bool),
@@ -88,7 +91,10 @@ impl Entry {
             }
             Content::Request(record) => record.memory_bytes(),
             Content::Reset(_) => size_of::<Reset>(),
-            Content::Total { .. } | Content::Flag(_) | Content::CompletedBefore(..) | Content::Resent => 0,
+            Content::Total { .. }
+            | Content::Flag(_)
+            | Content::CompletedBefore(..)
+            | Content::Resent => 0,
         };
         self.field.as_deref().map_or(0, str::len) + value
     }

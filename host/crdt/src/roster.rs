@@ -105,7 +105,8 @@ impl Roster {
         // After a quorum recovery, a leader may decide again on the same version. One of the two decisions must win.
         let version = self.version + 1 + u64::from(seen.random as u16);
         let mut next = Self { version, ..self.clone() };
-        let current = |node| seen.reports.get(node).filter(|r| r.roster_version == self.version);
+        let current =
+            |node: &NodeId| seen.reports.get(node).filter(|r| r.roster_version == self.version);
         next.members.retain(|node, _| match seen.reports.get(node) {
             Some(_) => current(node).is_none_or(Report::has_copy),
             None => !seen.departed.contains(node),
@@ -220,7 +221,11 @@ mod tests {
     #[test]
     fn most_recent_outdated_copy_continues_if_none_fits() {
         let (mut older, mut newer) = (State::empty(2, 8), State::empty(3, 9));
-        let report = |state| Report { roster_version: 7, outdated: OutdatedCopy::of(state), ..Report::default() };
+        let report = |state| Report {
+            roster_version: 7,
+            outdated: OutdatedCopy::of(state),
+            ..Report::default()
+        };
         let reports = [(NodeId(1), report(&older)), (NodeId(2), report(&newer))].into();
         let next = roster(&[1, 2]).decide(&Observation { reports, ..Observation::default() });
         let next = next.expect("a decision");

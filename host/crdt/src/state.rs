@@ -61,7 +61,10 @@ impl Usage {
         let bytes: usize = entries.iter().map(Entry::memory_bytes).sum();
         let is_transient = |entry: &&Entry| {
             entry.expires_at != NEVER
-                || matches!(entry.content, Content::Reset(_) | Content::Request(_) | Content::Resent)
+                || matches!(
+                    entry.content,
+                    Content::Reset(_) | Content::Request(_) | Content::Resent
+                )
         };
         let transient = entries.iter().filter(is_transient).count();
         Self { keys, bytes: bytes + keys * (KEY_OVERHEAD_BYTES + key.len()), transient }
@@ -227,9 +230,8 @@ impl State {
                 join_key(collection, key, &[], theirs);
             }
         }
-        let is_head_with = |head: &Dot, copy: &Self| {
-            !copy.version.contains(*head) || copy.heads.contains(head)
-        };
+        let is_head_with =
+            |head: &Dot, copy: &Self| !copy.version.contains(*head) || copy.heads.contains(head);
         let ours = own.heads.iter().filter(|head| is_head_with(head, other));
         let theirs = other.heads.iter().filter(|head| is_head_with(head, &own));
         self.heads = Vec::from_iter(ours.chain(theirs).copied().collect::<BTreeSet<_>>());
@@ -247,7 +249,9 @@ impl State {
         }
         // The records of folded duplicates may be removed, so what they hide must go first.
         let keys = before.duplicates.iter();
-        for (collection, key) in keys.flat_map(|(name, keys)| keys.keys().map(move |key| (name, key))) {
+        for (collection, key) in
+            keys.flat_map(|(name, keys)| keys.keys().map(move |key| (name, key)))
+        {
             let view = before.view(collection, key);
             let folded = view.duplicates.iter().map(|request| &request.dots);
             let folded = folded.filter(|dots| dots.iter().all(|dot| dot.is_folded_in(epoch)));
@@ -340,7 +344,8 @@ impl State {
         }
         for request in new_duplicates {
             self.edit_duplicates(&request, |requests| {
-                requests.insert(requests.partition_point(|known| *known < request), request.clone());
+                requests
+                    .insert(requests.partition_point(|known| *known < request), request.clone());
             });
         }
     }

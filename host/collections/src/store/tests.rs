@@ -12,7 +12,11 @@ fn open(directory: &Path) -> Store {
 }
 
 fn found(store: &mut Store) -> Durable {
-    let durable = Durable { state: State::empty(4, 9), confirmed: VersionVector::new(4), ..Default::default() };
+    let durable = Durable {
+        state: State::empty(4, 9),
+        confirmed: VersionVector::new(4),
+        ..Default::default()
+    };
     store.replace(&durable).expect("stored");
     durable
 }
@@ -22,7 +26,8 @@ fn add(store: &mut Store, durable: &mut Durable, key: &str, member: usize) {
         collection: "tags".into(),
         settings: Arc::new(CollectionSettings::new(CrdtKind::Set)),
         key: key.into(),
-        update: CollectionUpdate::parse(format!(r#"{{"add": {member}}}"#).as_bytes()).expect("valid"),
+        update: CollectionUpdate::parse(format!(r#"{{"add": {member}}}"#).as_bytes())
+            .expect("valid"),
         origin: WriteOrigin::Anonymous,
     };
     let mut builder = DeltaBuilder::new(&mut durable.state, 7, 1_000);
