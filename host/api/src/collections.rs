@@ -16,7 +16,8 @@ pub trait CollectionService {
     fn list_keys(&self, call: CollectionCall, range: KeyRange) -> CollectionFuture<'_, KeyPage>;
 
     /// Updates a key. Only after an increment, the result has a value: that of the counter.
-    fn update_key(&self, call: CollectionCall, update: KeyUpdate) -> CollectionFuture<'_, KeyValue>;
+    fn update_key(&self, call: CollectionCall, update: KeyUpdate)
+    -> CollectionFuture<'_, KeyValue>;
 
     /// Follows the values of some keys.
     fn follow_keys(

@@ -35,8 +35,8 @@ pub use cluster_status::{
 };
 pub use collections::{
     CollectionCall, CollectionError, CollectionEvent, CollectionEvents, CollectionFuture,
-    CollectionMember, CollectionService, CollectionStatus, CollectionsStatus, FollowedKeys, KeyPage,
-    KeyRange, KeyUpdate, KeyValue,
+    CollectionMember, CollectionService, CollectionStatus, CollectionsStatus, FollowedKeys,
+    KeyPage, KeyRange, KeyUpdate, KeyValue,
 };
 pub use consumer_groups::{AckId, AckIdError, Acknowledgement, LeasedEvent};
 pub use deployments::{ComponentInfo, DeployError, DeployedType, TypeService, VersionInfo};
@@ -80,7 +80,7 @@ impl<S> Service for S where
         + FeedService
         + SubscriptionService
         + ViewService
-    + CollectionService
+        + CollectionService
         + StatusService
         + ClusterService
         + Send

@@ -40,7 +40,9 @@ fn write(value: &RawValue, depth: usize, text: &mut String) -> Result<(), Error>
             }
             text.push('}');
         }
-        Some(b'"') => text.push_str(&serde_json::to_string(&serde_json::from_str::<String>(json)?)?),
+        Some(b'"') => {
+            text.push_str(&serde_json::to_string(&serde_json::from_str::<String>(json)?)?)
+        }
         _ => text.push_str(json),
     }
     Ok(())

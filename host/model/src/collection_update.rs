@@ -39,7 +39,11 @@ pub enum UpdateAction {
 
 /// The JSON of an update. Only an effect has `collection` and `key`.
 #[derive(Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields, expecting = "an object such as {\"increment\": 1}")]
+#[serde(
+    rename_all = "kebab-case",
+    deny_unknown_fields,
+    expecting = "an object such as {\"increment\": 1}"
+)]
 pub(crate) struct UpdateBody<'a> {
     pub collection: Option<String>,
     pub key: Option<String>,

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Authentication, CollectionSettings, ConsumerGroup, DeployedSubscription, Description, Destination, EntityType,
-    SUBSCRIPTIONS_MAX, Subscription, SubscriptionControls, SubscriptionId, Webhook,
-    subscription::check_name,
+    Authentication, CollectionSettings, ConsumerGroup, DeployedSubscription, Description,
+    Destination, EntityType, SUBSCRIPTIONS_MAX, Subscription, SubscriptionControls, SubscriptionId,
+    Webhook, subscription::check_name,
 };
 
 /// The most routes of a type.

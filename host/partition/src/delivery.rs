@@ -1,7 +1,8 @@
 //! What a partition sends for the effects of its entities, and the results.
 
 use stead_model::{
-    Address, Command, MessageId, OutgoingRequest, RequestId, SubscriptionId, TraceContext,
+    Address, Command, EntryId, MessageId, OutgoingRequest, RequestId, SubscriptionId, Term,
+    TraceContext,
 };
 
 /// A request for an effect. The processor needs a [`SendResult`] for each.
@@ -16,11 +17,11 @@ pub enum Delivery {
         /// The later messages. Each names its predecessor.
         following: Vec<Command>,
     },
-    /// A request to a service outside the cluster.
+    /// A request to a collection, or to a service outside the cluster.
     Service(Box<ServiceDelivery>),
 }
 
-/// A request of an entity to a service outside the cluster.
+/// A request of an entity to a collection, or to a service outside the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceDelivery {
     /// Identifies the request.
@@ -33,6 +34,10 @@ pub struct ServiceDelivery {
     pub trace: TraceContext,
     /// The request. It is never a message.
     pub request: OutgoingRequest,
+    /// The term of the leader that sends it.
+    pub term: Term,
+    /// No leader will send a request of this kind from before this entry again.
+    pub completed_before: EntryId,
 }
 
 /// The result of a [`Delivery`].

@@ -40,14 +40,15 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 use stead_model::{
-    EffectId, LogIndex, OutgoingRequest, PartitionCount, PartitionId, SubscriptionId, TimestampMs,
+    EffectId, EntryId, LogIndex, OutgoingRequest, PartitionCount, PartitionId, SubscriptionId,
+    Term, TimestampMs,
 };
 
 pub use self::completions::{CompletedEffect, completion_items};
 pub use self::quotas::OutboxLimits;
 use self::{
     backlog::Backlog,
-    pending_request::{OrderingKey, PendingRequest, SendQueueId},
+    pending_request::{OrderingKey, PendingRequest, SendQueueId, StreamId},
     quotas::Quotas,
     sending::SendQueue,
 };
@@ -62,6 +63,7 @@ const BLOCKED_QUEUES_MAX: usize = 1_000;
 pub struct Outbox {
     partition: PartitionId,
     partitions: PartitionCount,
+    term: Term,
     limits: OutboxLimits,
     pub quotas: Quotas,
     /// The failures of subscriptions that the node has not taken yet.
@@ -74,9 +76,8 @@ pub struct Outbox {
     due: BTreeSet<(TimestampMs, EffectId)>,
     queues: BTreeMap<SendQueueId, SendQueue>,
 
-    /// By the receiver's partition: the messages whose completion is not committed. `None` has the requests
-    /// to services.
-    uncompleted: BTreeMap<Option<PartitionId>, BTreeSet<EffectId>>,
+    /// The requests whose completion is not committed.
+    uncompleted: BTreeMap<StreamId, BTreeSet<EffectId>>,
     /// Completed effects that no appended log entry has.
     unrecorded: Vec<CompletedEffect>,
     /// When the first of them was completed.
@@ -88,10 +89,11 @@ pub struct Outbox {
 
 impl Outbox {
     /// Creates the outbox for a new term. The store has the effects of earlier terms.
-    pub fn new(config: &EngineConfig) -> Self {
+    pub fn new(config: &EngineConfig, term: Term) -> Self {
         Self {
             partition: config.partition,
             partitions: config.partitions,
+            term,
             limits: config.outbox,
             quotas: Quotas::new(config.outbox),
             problems: Vec::new(),
@@ -169,7 +171,7 @@ impl Outbox {
             }
         };
         let pending = PendingRequest::new(from, subscription, trace, request, self.partitions);
-        self.uncompleted.entry(pending.partition).or_default().insert(id);
+        self.uncompleted.entry(pending.stream).or_default().insert(id);
         self.quotas.add(&pending.key, pending.bytes);
         let queue = self.ordered.entry(pending.key.clone()).or_default();
         if queue.is_empty() {
@@ -177,6 +179,12 @@ impl Outbox {
         }
         queue.push_back(id);
         assert!(self.requests.insert(id, pending).is_none(), "the backlog returns an effect once");
+    }
+
+    /// No leader will send a request of the stream from before this entry again.
+    fn completed_before(&self, stream: StreamId) -> EntryId {
+        let first = self.uncompleted.get(&stream).and_then(BTreeSet::first);
+        first.map(|first| first.entry).unwrap_or_default()
     }
 
     /// Removes a request, so that it counts towards no limit.

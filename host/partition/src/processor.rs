@@ -455,7 +455,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         self.leadership = Some(LeaderTerm {
             term,
             engine: Engine::new(self.config.clone(), term),
-            outbox: Outbox::new(&self.config),
+            outbox: Outbox::new(&self.config, term),
             timers: TimerQueue::default(),
             subscriptions: Subscriptions::new(
                 self.config.planted_bug.filter(|bug| self.config.has_bug(*bug)),

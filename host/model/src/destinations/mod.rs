@@ -81,7 +81,8 @@ impl Deref for OutgoingRequest {
 
 impl OutgoingRequest {
     /// The kinds of effects that guests may request. Only subscriptions create the others.
-    pub(crate) const GUEST_KINDS: &[&str] = &[Message::KIND, HttpRequest::KIND, CollectionEffect::KIND];
+    pub(crate) const GUEST_KINDS: &[&str] =
+        &[Message::KIND, HttpRequest::KIND, CollectionEffect::KIND];
 
     /// Parses an effect. `None` if it is of another kind.
     ///
@@ -92,7 +93,9 @@ impl OutgoingRequest {
             Message::KIND => Some(Self::Message(Message::parse(&effect.body)?)),
             HttpRequest::KIND => Some(Self::Http(Box::new(HttpRequest::parse(&effect.body)?))),
             GroupEvent::KIND => Some(Self::GroupEvent(GroupEvent::parse(&effect.body)?)),
-            CollectionEffect::KIND => Some(Self::Collection(CollectionEffect::parse(&effect.body)?)),
+            CollectionEffect::KIND => {
+                Some(Self::Collection(CollectionEffect::parse(&effect.body)?))
+            }
             _ => None,
         })
     }

@@ -13,7 +13,7 @@ use super::{
     snapshot_check::SnapshotPurpose,
     types,
 };
-use crate::{Guests, ReplyOrigin, RequestEnvelope, Response, StoreReader};
+use crate::{GuestFault, Guests, ReplyOrigin, RequestEnvelope, Response, StoreReader};
 
 /// Bytes that an outcome adds to its batch besides events, effects, reply and id.
 const OUTCOME_OVERHEAD_BYTES: usize = 64;
@@ -248,7 +248,8 @@ impl<G: Guests, C> Engine<G, C> {
             // Retained until the effect is completed.
             RequestId::Message(_) | RequestId::Timer(_) => 0,
         };
-        let due_times = match self.zoned_due_times(&command, &outcome, cx) {
+        let checked = self.check_level(&outcome);
+        let due_times = match checked.and_then(|()| self.zoned_due_times(&command, &outcome, cx)) {
             Ok(items) => items,
             Err(fault) => return self.guest_failed(key, Some(caller), fault, cx),
         };
@@ -315,6 +316,18 @@ impl<G: Guests, C> Engine<G, C> {
             self.take_snapshot(key, SnapshotPurpose::Store, None, cx);
         } else if self.replay_check_is_due(key, event_count) {
             self.take_snapshot(key, SnapshotPurpose::ReplayCheck, None, cx);
+        }
+    }
+
+    /// Refuses an effect that the next leader might not know.
+    fn check_level(&self, outcome: &Outcome) -> Result<(), GuestFault> {
+        match outcome.effects.iter().find(|effect| effect.level() > self.level) {
+            None => Ok(()),
+            Some(effect) => Err(GuestFault::Trap(format!(
+                "the effect {} needs format level {}: upgrade all nodes",
+                effect.kind,
+                effect.level().0
+            ))),
         }
     }
 

@@ -28,12 +28,14 @@ impl Outbox {
             stream: MessageStream { partition: self.partition, is_response },
             effect,
         };
-        let first_uncompleted = match pending.response {
+        let mut completed_before = match pending.response {
             // Responses return to this partition, whatever the receiver was.
-            Some(_) => self.uncompleted.values().filter_map(BTreeSet::first).min(),
-            None => self.uncompleted.get(&pending.partition).and_then(BTreeSet::first),
+            Some(_) => {
+                let first = self.uncompleted.values().filter_map(BTreeSet::first).min();
+                first.map(|first| first.entry).unwrap_or_default()
+            }
+            None => self.completed_before(pending.stream),
         };
-        let mut completed_before = first_uncompleted.map(|first| first.entry).unwrap_or_default();
         if self.planted_bug == Some(PlantedBug::MessageRepliesDeletedEarly) {
             completed_before = EntryId { index: id.entry.index.next(), ..id.entry };
         }

@@ -1,8 +1,8 @@
 //! Records in the log that effects are completed or have become dead letters, so that the next leader skips them.
 
-use stead_model::{Address, Effect, EffectId, Item, LogIndex, PartitionId, TimestampMs};
+use stead_model::{Address, Effect, EffectId, Item, LogIndex, TimestampMs};
 
-use super::{OrderingKey, Outbox};
+use super::{OrderingKey, Outbox, StreamId};
 use crate::PlantedBug;
 
 /// How long the completion of an effect may wait for a log entry that has other items.
@@ -19,8 +19,7 @@ pub struct CompletedEffect {
     pub dead_letter: Option<DeadLetter>,
     /// The result of a deferred command.
     pub deferred: Option<DeferredResult>,
-    /// The partition of the receiver. `None` for a request to a service.
-    receiver: Option<PartitionId>,
+    stream: StreamId,
     /// Whether the store may requeue further parked events when it applies the completion.
     ends_requeued_batch: bool,
 }
@@ -73,7 +72,7 @@ impl Outbox {
             id,
             dead_letter,
             deferred,
-            receiver: pending.partition,
+            stream: pending.stream,
             ends_requeued_batch,
         });
     }
@@ -87,7 +86,7 @@ impl Outbox {
         *queue = others;
         for id in parked {
             let Some(pending) = self.remove(id) else { continue };
-            self.uncompleted.entry(pending.partition).or_default().remove(&id);
+            self.uncompleted.entry(pending.stream).or_default().remove(&id);
         }
     }
 
@@ -116,7 +115,7 @@ impl Outbox {
     /// Completed effects are committed in this log entry.
     pub fn recorded(&mut self, effects: &[CompletedEffect], index: LogIndex) {
         for effect in effects {
-            if let Some(uncompleted) = self.uncompleted.get_mut(&effect.receiver) {
+            if let Some(uncompleted) = self.uncompleted.get_mut(&effect.stream) {
                 uncompleted.remove(&effect.id);
             }
             if effect.ends_requeued_batch {

@@ -1,4 +1,4 @@
-//! A request in the outbox, and the two keys by which it waits for others.
+//! A request in the outbox, and the keys by which it waits for others.
 
 use bytes::Bytes;
 use stead_model::{
@@ -25,11 +25,18 @@ pub(super) enum SendQueueId {
     Service(Option<SubscriptionId>, Receiver),
 }
 
+/// Whoever learns up to where its requests are completed, and then forgets the earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum StreamId {
+    Partition(PartitionId),
+    /// All services with this kind of effect.
+    Service(&'static str),
+}
+
 /// A request that isn't completed.
 pub(super) struct PendingRequest {
     pub key: OrderingKey,
-    /// The partition of the receiver, if it is an entity.
-    pub partition: Option<PartitionId>,
+    pub stream: StreamId,
     /// The trace context of the request.
     pub trace: TraceContext,
     pub request: OutgoingRequest,
@@ -60,9 +67,9 @@ impl PendingRequest {
     ) -> Self {
         let receiver = request.receiver(subscription.is_some());
         Self {
-            partition: match &receiver {
-                Receiver::Entity(address) => Some(partitions.partition_of(address)),
-                Receiver::Service { .. } => None,
+            stream: match &receiver {
+                Receiver::Entity(address) => StreamId::Partition(partitions.partition_of(address)),
+                Receiver::Service { kind, .. } => StreamId::Service(kind),
             },
             key: OrderingKey { from, subscription, receiver },
             bytes: request.memory_bytes() + request.context().map_or(0, str::len),
@@ -90,10 +97,14 @@ impl PendingRequest {
     /// The queue of what is sent next. A response returns to the sender's partition.
     pub fn queue_id(&self, sender: PartitionId) -> SendQueueId {
         let OrderingKey { subscription, receiver, .. } = &self.key;
-        match (&self.response, self.partition) {
+        match (&self.response, self.stream) {
             (Some(_), _) => SendQueueId::Partition(None, sender),
-            (None, Some(partition)) => SendQueueId::Partition(subscription.clone(), partition),
-            (None, None) => SendQueueId::Service(subscription.clone(), receiver.clone()),
+            (None, StreamId::Partition(partition)) => {
+                SendQueueId::Partition(subscription.clone(), partition)
+            }
+            (None, StreamId::Service(_)) => {
+                SendQueueId::Service(subscription.clone(), receiver.clone())
+            }
         }
     }
 

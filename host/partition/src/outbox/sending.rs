@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use stead_model::{EffectId, MessageId, MessageStream, TimestampMs};
 
-use super::{Outbox, SendQueueId};
+use super::{Outbox, SendQueueId, StreamId};
 use crate::{Delivery, PlantedBug, ServiceDelivery};
 
 /// The requests to one partition or service.
@@ -55,9 +55,10 @@ impl Outbox {
         let pending = self.requests.get_mut(&id)?;
         (pending.is_sending, pending.pipelined) = (true, following.len());
         pending.first_sent.get_or_insert(self.now);
-        if pending.partition.is_some() || pending.response.is_some() {
+        if matches!(pending.stream, StreamId::Partition(_)) || pending.response.is_some() {
             return self.commands(id, following);
         }
+        let pending = self.requests.get(&id)?;
         let stream = MessageStream { partition: self.partition, is_response: false };
         Some(Delivery::Service(Box::new(ServiceDelivery {
             id: MessageId { stream, effect: id },
@@ -65,6 +66,8 @@ impl Outbox {
             subscription: pending.key.subscription.clone(),
             trace: pending.trace,
             request: pending.request.clone(),
+            term: self.term,
+            completed_before: self.completed_before(pending.stream),
         })))
     }
 

@@ -17,8 +17,10 @@ const NOW: TimestampMs = TimestampMs(1_000_000);
 
 fn outbox(limits: OutboxLimits) -> Outbox {
     let partitions = PartitionCount::new(1).expect("a count");
-    let mut outbox =
-        Outbox::new(&EngineConfig { partitions, outbox: limits, ..EngineConfig::default() });
+    let mut outbox = Outbox::new(
+        &EngineConfig { partitions, outbox: limits, ..EngineConfig::default() },
+        Term(2),
+    );
     outbox.load(&MemoryStore::default(), LogIndex(0)).expect("the store is empty");
     outbox
 }
@@ -341,7 +343,7 @@ fn partition_that_does_not_respond_delays_no_other() {
     let partitions = PartitionCount::new(2).expect("a count");
     let limits = OutboxLimits { effects_max: 1_000, ..LIMITS };
     let config = EngineConfig { partitions, outbox: limits, ..EngineConfig::default() };
-    let mut outbox = Outbox::new(&config);
+    let mut outbox = Outbox::new(&config, Term(1));
     outbox.load(&MemoryStore::default(), LogIndex(0)).expect("the store is empty");
     let partition_of = |effect: &PendingEffect| {
         let message = Message::parse(&effect.effect.body).expect("a message");
@@ -388,6 +390,32 @@ fn http_effect(index: u64, respond_with: &str) -> PendingEffect {
         effect: Effect { kind, body: body.into_bytes() },
         ..effect(index, "a", "b", None)
     }
+}
+
+/// A slow HTTP service must not keep a collection's records of effects, and no update is forgotten before its completion
+/// is committed.
+#[test]
+fn update_of_a_collection_says_how_far_updates_are_completed() {
+    let update = |index| {
+        let body = br#"{"collection": "likes", "key": "k", "increment": 1}"#.to_vec();
+        let kind = stead_model::CollectionEffect::KIND.into();
+        PendingEffect { effect: Effect { kind, body }, ..effect(index, "a", "b", None) }
+    };
+    let mut outbox = outbox(LIMITS);
+    outbox.add(http_effect(1, ""));
+    (2..5).for_each(|index| outbox.add(update(index)));
+    let complete_next = |outbox: &mut Outbox| {
+        let Some(Delivery::Service(delivery)) = outbox.start_sending(NOW).pop() else {
+            panic!("an update")
+        };
+        outbox.finish(delivery.id, 0, replied(), NOW);
+        (delivery.id.effect.entry, delivery.term, delivery.completed_before)
+    };
+    assert_eq!(complete_next(&mut outbox), (entry(2), Term(2), entry(2)));
+    assert_eq!(complete_next(&mut outbox), (entry(3), Term(2), entry(2)));
+    let completed = outbox.take_unrecorded();
+    outbox.recorded(&completed, LogIndex(5));
+    assert_eq!(complete_next(&mut outbox), (entry(4), Term(2), entry(4)));
 }
 
 fn send_http(outbox: &mut Outbox, now: TimestampMs) -> Option<(String, MessageId)> {

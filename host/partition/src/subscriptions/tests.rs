@@ -39,7 +39,7 @@ fn order_event(index: u64) -> (FeedPosition, FeedEvent) {
 }
 
 fn empty_outbox() -> Outbox {
-    let mut outbox = Outbox::new(&EngineConfig::default());
+    let mut outbox = Outbox::new(&EngineConfig::default(), Term(1));
     outbox.load(&MemoryStore::default(), LogIndex(0)).expect("readable");
     outbox
 }

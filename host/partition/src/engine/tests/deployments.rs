@@ -1,10 +1,12 @@
 //! New versions of a type.
 
+use stead_model::{CollectionEffect, FormatLevel};
+
 use super::{
     harness::{EVERY_10, Harness, NEVER, deployment},
     native_guests::Code,
 };
-use crate::Response;
+use crate::{Response, ServiceChange};
 
 #[test]
 fn new_version_replays_before_the_next_command() {
@@ -19,6 +21,20 @@ fn new_version_replays_before_the_next_command() {
     assert_eq!(harness.response(after), None, "waits for the outcomes of the old version");
     harness.settle();
     assert_eq!((harness.reply(uncommitted), harness.reply(after)), ("13 ".into(), "14 ".into()));
+}
+
+/// A node of an earlier level may become the leader, and would skip the effect.
+#[test]
+fn effect_is_refused_until_the_cluster_has_its_level() {
+    let mut harness = Harness::with_defaults();
+    harness.change(ServiceChange::Level(FormatLevel::DELETIONS));
+    let early = harness.command("a", "effect", CollectionEffect::KIND);
+    harness.settle();
+    assert!(format!("{:?}", harness.response(early)).contains("needs format level 6"));
+    harness.change(ServiceChange::Level(FormatLevel::COLLECTIONS));
+    let late = harness.command("a", "effect", CollectionEffect::KIND);
+    harness.settle();
+    assert!(matches!(harness.response(late), Some(Response::Reply { .. })));
 }
 
 #[test]

@@ -240,7 +240,7 @@ impl Guests for NativeGuests {
             }
             "end" => outcome.lifecycle = Lifecycle::DeletedKeepingEvents,
             "purge" => outcome.lifecycle = Lifecycle::DeletedPurgingEvents,
-            "effect" => outcome.effects.push(Effect { kind: "k".into(), body: vec![] }),
+            "effect" => outcome.effects.push(Effect { kind: text.into(), body: vec![] }),
             "trap" => {
                 instance.trapped = true;
                 return Err(trap("handle"));

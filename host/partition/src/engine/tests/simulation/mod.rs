@@ -180,7 +180,7 @@ impl Simulation {
             32 | 33 => ("no", String::new()),
             34 => ("end", String::new()),
             35 => ("purge", String::new()),
-            36 => ("effect", String::new()),
+            36 => ("effect", "k".into()),
             37 => ("refuse", String::new()),
             _ => ("trap", String::new()),
         };
