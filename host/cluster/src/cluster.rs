@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use stead_api::StatusService as _;
 use stead_bootstrap::{Seed, SeedResolver, Settings as BootstrapSettings};
+use stead_collections::{CollectionOptions, Collections, RedbStorage};
 use stead_consensus::ClusterMode;
 use stead_egress::EgressOptions;
 use stead_gossip::{Config as GossipConfig, Gossip, GossipOptions, Identity, Zone};
@@ -27,6 +28,7 @@ use tokio::{
 };
 
 use crate::{
+    collections::{GuestReader, NodeAccess},
     core::{Core, CoreOptions},
     handover::{
         departure::{HandoverTimeout, hand_over},
@@ -45,7 +47,7 @@ use crate::{
         state::MembershipState,
     },
     operations::{network_faults::NetworkFaults, node_details::OwnDetails},
-    options::ClusterOptions,
+    options::{ClusterOptions, ServiceOptions},
     rpc::{
         limits::channel_limits,
         node_transport::{IncomingMessages, NodeTransport},
@@ -62,6 +64,8 @@ const READINESS_INTERVAL: Duration = Duration::from_millis(250);
 const JOURNAL_SIZE_INTERVAL: Duration = Duration::from_secs(10);
 /// The directory of views, in that of the node.
 const VIEWS_DIRECTORY: &str = "views";
+/// How long a stopping node waits until others have its updates of collections.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the transport and the views may take to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -75,6 +79,9 @@ pub(crate) struct Inner {
     /// `None` for a node without a cluster.
     pub member: Option<Member>,
     pub views: Arc<Views>,
+    pub collections: Arc<Collections>,
+    /// Taken when the node starts its tasks.
+    collections_task: Mutex<Option<BoxFuture<'static, ()>>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -103,20 +110,20 @@ impl Cluster {
     ///
     /// Without options for a cluster, the node is ready when this returns. Otherwise it joins or
     /// creates a cluster afterwards; [`node_status`](stead_api::StatusService::node_status)
-    /// reports when it is ready. The node supports no format level above `level_max`.
+    /// reports when it is ready.
     ///
     /// # Errors
     /// If the node or its sockets can't be opened.
     pub fn open(
-        options: NodeOptions,
-        egress: EgressOptions,
-        views: ViewOptions,
+        mut options: NodeOptions,
+        services: ServiceOptions,
         cluster: Option<ClusterOptions>,
-        level_max: FormatLevel,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
         let file = ClusterFile::load(&options.directory)
             .map_err(|error| OpenError::Cluster(error.to_string()))?;
+        let reader = Arc::new(GuestReader::default());
+        options.sandbox.collections = Some(Arc::clone(&reader) as _);
         match (cluster, file) {
             (None, Some(file)) => Err(OpenError::Cluster(format!(
                 "{} has the data of a node of cluster {}: set cluster.enabled=true, or use \
@@ -124,18 +131,17 @@ impl Cluster {
                 options.directory.display(),
                 file.cluster
             ))),
-            (None, None) => Self::open_single(options, egress, views, level_max, runtime),
+            (None, None) => Self::open_single(options, services, &reader, runtime),
             (Some(cluster), file) => {
-                Self::open_member(options, egress, views, cluster, file, level_max, runtime)
+                Self::open_member(options, services, &reader, cluster, file, runtime)
             }
         }
     }
 
     fn open_single(
         options: NodeOptions,
-        egress: EgressOptions,
-        views: ViewOptions,
-        level_max: FormatLevel,
+        ServiceOptions { egress, views, collections, level_max }: ServiceOptions,
+        reader: &GuestReader,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
         let directory = options.directory.clone();
@@ -164,7 +170,7 @@ impl Cluster {
                 problems: Arc::new(move || problems.problems()),
             },
         );
-        let cluster = Self::new(node, core, None, &directory, views);
+        let cluster = Self::new(node, core, None, &directory, views, collections, reader);
         for task in cluster.tasks() {
             cluster.spawn(runtime, task);
         }
@@ -180,11 +186,10 @@ impl Cluster {
 
     fn open_member(
         options: NodeOptions,
-        egress: EgressOptions,
-        views: ViewOptions,
+        ServiceOptions { egress, views, collections, level_max }: ServiceOptions,
+        reader: &GuestReader,
         cluster: ClusterOptions,
         file: Option<ClusterFile>,
-        level_max: FormatLevel,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
         let system = |action| move |source| OpenError::System { action, source };
@@ -250,7 +255,7 @@ impl Cluster {
             transport,
             liveness,
         };
-        let opened = Self::new(node, core, Some(member), &directory, views);
+        let opened = Self::new(node, core, Some(member), &directory, views, collections, reader);
         let joining = Joining {
             cluster: opened.clone(),
             options: cluster,
@@ -271,15 +276,22 @@ impl Cluster {
         member: Option<Member>,
         directory: &Path,
         views: ViewOptions,
+        collections: CollectionOptions,
+        reader: &GuestReader,
     ) -> Self {
+        let (storage, access) = (RedbStorage::open(directory), NodeAccess::new(&node, &core));
+        let (collections, task) =
+            Collections::open(Box::new(storage), Arc::new(access), collections);
+        reader.connect(&collections, &core.catalog, &core.type_sync);
         let (directory, count) = (directory.join(VIEWS_DIRECTORY), node.partition_count());
         let (core, deployments) = (Arc::new(core), Arc::downgrade(node.deployments()));
         let feeds = ViewFeeds { core: Arc::downgrade(&core), deployments, count };
         let copies = ViewCopies { liveness: core.status.liveness.clone(), rpc: core.rpc().clone() };
         let views = Views::new(directory, Arc::new(feeds), views);
         let views = Arc::new(views.with_other_nodes(Arc::new(copies)));
-        core.serve_views(&views);
-        Self(Arc::new(Inner { node, core, member, views, tasks: Mutex::default() }))
+        core.serve(&views, &collections);
+        let (collections_task, tasks) = (Mutex::new(Some(task)), Mutex::default());
+        Self(Arc::new(Inner { node, core, member, views, collections, collections_task, tasks }))
     }
 
     /// The tasks that run as long as the node is open.
@@ -288,8 +300,10 @@ impl Cluster {
         let mut tasks = self.0.core.tasks();
         tasks.push(Box::pin(async move { views.run(deployed).await }));
         let core = &self.0.core;
-        let (types, executor) = (Arc::clone(&core.type_sync), Arc::clone(&core.executor));
-        tasks.push(Box::pin(async move { executor.pass_on_while_loading(&types).await }));
+        let (needed, executor) =
+            (Arc::clone(&core.handlers.prerequisites), Arc::clone(&core.executor));
+        tasks.push(Box::pin(async move { executor.pass_on_while_loading(&needed).await }));
+        tasks.extend(self.0.collections_task.lock().take());
         tasks
     }
 
@@ -363,6 +377,12 @@ impl Cluster {
 
     /// Leaves the cluster until the next start, and stops all tasks.
     pub async fn leave(&self) {
+        let collections = &self.0.collections;
+        if !collections.flush(FLUSH_TIMEOUT).await && collections.status().unsent_updates > 0 {
+            tracing::warn!(
+                "other nodes may lack updates of collections; keep this node's data directory"
+            );
+        }
         if let Some(member) = &self.0.member
             && let Err(error) = member.gossip.leave().await
         {

@@ -10,6 +10,7 @@ use stead_api::{
     NodeCounters, ViewError,
 };
 use stead_backup::ReplicaReader;
+use stead_collections::Collections;
 use stead_consensus::Consensus;
 use stead_delivery::{EffectDelivery, EventLeases};
 use stead_egress::{Egress, EgressOptions};
@@ -19,7 +20,7 @@ use stead_model::{
 };
 use stead_node::{ActorGuests, Clock, Partitions, ServiceChange, TypeCatalog, TypeChange};
 use stead_placement::Settings;
-use stead_views::DeployedViews;
+use stead_views::{DeployedViews, Views};
 use tokio::time::Instant;
 
 use crate::{
@@ -43,7 +44,7 @@ use crate::{
     own_groups::OwnGroups,
     placement::{
         controller::PlacementController, drain::Drain, executor::StepExecutor,
-        step_tracker::StepTracker,
+        prerequisites::LeaderPrerequisites, step_tracker::StepTracker,
     },
     planted_bug::PlantedBug,
     recovery::{quorum_loss::QuorumLossDetector, quorum_recovery::QuorumRecovery},
@@ -256,7 +257,13 @@ impl<G: ActorGuests> Core<G> {
         let groups = OwnGroups { consensus: consensus.clone(), count };
         let health = Arc::new(HealthReporter::new(consensus.clone(), partitions.clone(), problems));
         let reported = Arc::clone(&level);
+        let collections = Arc::default();
         let handlers = Handlers {
+            prerequisites: Arc::new(LeaderPrerequisites {
+                types: Arc::clone(&type_sync),
+                collections: Arc::clone(&collections),
+            }),
+            collections,
             entities: Arc::new(EntityServer {
                 groups: groups.clone(),
                 partitions,
@@ -322,9 +329,10 @@ impl<G: ActorGuests> Core<G> {
         }
     }
 
-    /// Lets other nodes copy these views.
-    pub(crate) fn serve_views(&self, views: &Arc<stead_views::Views>) {
+    /// Lets other nodes reach the views and the collections, and entities update the latter.
+    pub(crate) fn serve(&self, views: &Arc<Views>, collections: &Arc<Collections>) {
         self.handlers.views.get_or_init(|| Arc::clone(views));
+        self.handlers.collections.get_or_init(|| Arc::clone(collections));
     }
 
     /// The tasks that follow the metadata and carry out effects, for as long as the node runs. Only the
@@ -347,6 +355,7 @@ impl<G: ActorGuests> Core<G> {
                 self.egress.clone(),
                 Arc::clone(&self.handlers.pause),
                 Arc::clone(&self.handlers.leases),
+                Arc::clone(&self.handlers.collections),
             );
             sender.run(deliveries, partitions.clone()).boxed()
         }));

@@ -7,6 +7,7 @@
 //! - `router`: finds the leader of an entity's partition, and retries through failovers.
 //! - `requests`: what nodes ask of each other, one file for each request. `rpc` carries them, in the forms of `wire`.
 //! - `metadata`: the replicated log of deployed types, views, and decisions about nodes.
+//! - `collections`: connects the replicated CRDTs to the cluster and to entities.
 //! - `membership`: bootstrap, admission, liveness.
 //! - `placement`: the placement controller, its steps, draining nodes.
 //! - `handover`: a stopping node stays until its groups are safe without it.
@@ -15,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod cluster;
+mod collections;
 mod core;
 mod entity_server;
 mod handover;
@@ -51,10 +53,11 @@ pub use membership::{
 };
 pub use metadata::format_level::UnsupportedLevel;
 pub use operations::node_details::OwnDetails;
-pub use options::{AdvertisedAddresses, ClusterOptions};
+pub use options::{AdvertisedAddresses, ClusterOptions, ServiceOptions};
 pub use planted_bug::PlantedBug;
 pub use rpc::client::{RpcError, RpcTransport};
 pub use stead_bootstrap::Seed;
+pub use stead_collections::CollectionOptions;
 pub use stead_consensus::SnapshotTransferLimits;
 pub use stead_egress::EgressOptions;
 pub use stead_placement::{Replicas, Settings as PlacementSettings};

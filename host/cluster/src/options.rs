@@ -1,4 +1,4 @@
-//! The settings of a clustered node.
+//! The settings of a node's services, and of its place in a cluster.
 
 use std::{
     net::{SocketAddr, TcpListener, UdpSocket},
@@ -7,10 +7,26 @@ use std::{
 
 use stead_auth::Secret;
 use stead_bootstrap::Seed;
+use stead_collections::CollectionOptions;
 use stead_consensus::SnapshotTransferLimits;
+use stead_egress::EgressOptions;
+use stead_model::FormatLevel;
 use stead_placement::Settings;
+use stead_views::ViewOptions;
 
 use crate::handover::options::HandoverOptions;
+
+/// The settings of what a node serves, alone or in a cluster.
+pub struct ServiceOptions {
+    /// What entities can reach outside the cluster.
+    pub egress: EgressOptions,
+    /// The views.
+    pub views: ViewOptions,
+    /// The collections.
+    pub collections: CollectionOptions,
+    /// The highest format level that the node supports.
+    pub level_max: FormatLevel,
+}
 
 /// How a node joins a cluster, or creates one.
 pub struct ClusterOptions {

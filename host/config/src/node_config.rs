@@ -5,9 +5,9 @@ use stead_model::{GuestLimits, PartitionCount, RequestLimits};
 use crate::{
     duration,
     sections::{
-        AdminSection, ChaosSection, ClusterSection, EgressSection, EntitiesSection, GuestsSection,
-        IngressSection, JournalSection, LogSection, MemorySection, MonitoringSection, NodeSection,
-        RequestsSection,
+        AdminSection, ChaosSection, ClusterSection, CollectionsSection, EgressSection,
+        EntitiesSection, GuestsSection, IngressSection, JournalSection, LogSection, MemorySection,
+        MonitoringSection, NodeSection, RequestsSection,
     },
     settings::Settings,
 };
@@ -25,6 +25,7 @@ pub struct NodeConfig {
     pub guests: GuestsSection,
     pub entities: EntitiesSection,
     pub egress: EgressSection,
+    pub collections: CollectionsSection,
     pub memory: MemorySection,
     pub journal: JournalSection,
     pub chaos: ChaosSection,
@@ -44,6 +45,7 @@ impl NodeConfig {
             guests: settings.section(),
             entities: settings.section(),
             egress: settings.section(),
+            collections: settings.section(),
             memory: settings.section(),
             journal: settings.section(),
             chaos: settings.section(),

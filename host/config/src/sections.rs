@@ -249,6 +249,20 @@ section! {
 }
 
 section! {
+    /// Collections: keys whose values are CRDTs. Give all nodes the same values.
+    CollectionsSection in "collections" {
+        /// How long a repeated idempotency key of an update is recognized. Each key takes memory on each
+        /// node for so long.
+        key_retention: Duration = "10m", SECOND => 30 * DAY;
+        /// The time between two cleanups, which forget the processes that have updated collections.
+        cleanup_interval: Duration = "10m", Duration::from_millis(500) => DAY;
+        /// How long the cleanup waits for an absent node. A node that returns later loses the updates
+        /// that only it has.
+        absence_max: Duration = "3d", SECOND => 365 * DAY;
+    }
+}
+
+section! {
     /// Memory of the node. The defaults depend on the memory that the node may use: that of the
     /// machine, or less if `total`, its cgroup or `ulimit -v` limits it.
     MemorySection in "memory" {
@@ -267,6 +281,9 @@ section! {
         /// Maximum memory for building views and for the processes that query them. Less allows fewer
         /// and smaller queries. 0 means an eighth of the node's memory. Views use at most 1472 MiB.
         views_max: ByteSize = "0B", ByteSize::mib(48) => ByteSize::gib(4096);
+        /// Maximum memory of all collections. The node then refuses updates that need more. 0 means an
+        /// eighth of the node's memory, which is not taken from the other limits.
+        collections_max: ByteSize = "0B", ByteSize::kib(64) => ByteSize::gib(4096);
         /// Maximum memory for the lines and headers of requests that are being received. It limits
         /// the number of connections, because each can have a request with the maximum size.
         /// Further connections and requests get 503. 0 means a sixteenth of the node's memory.

@@ -4,9 +4,9 @@ use crate::{
     InvalidValue,
     definition::{Definition, Section, ValidValue},
     sections::{
-        AdminSection, BackupSection, ChaosSection, ClientSection, ClusterSection, EgressSection,
-        EntitiesSection, GuestsSection, IngressSection, JournalSection, LogSection, MemorySection,
-        MonitoringSection, NodeSection, RequestsSection,
+        AdminSection, BackupSection, ChaosSection, ClientSection, ClusterSection,
+        CollectionsSection, EgressSection, EntitiesSection, GuestsSection, IngressSection,
+        JournalSection, LogSection, MemorySection, MonitoringSection, NodeSection, RequestsSection,
     },
     source::Source,
 };
@@ -15,7 +15,7 @@ use crate::{
 pub type SectionInfo = (&'static str, &'static [&'static str], &'static [Definition]);
 
 /// All sections, in the order in which they are printed.
-pub const SECTIONS: [SectionInfo; 15] = [
+pub const SECTIONS: [SectionInfo; 16] = [
     info::<NodeSection>(),
     info::<IngressSection>(),
     info::<ClusterSection>(),
@@ -25,6 +25,7 @@ pub const SECTIONS: [SectionInfo; 15] = [
     info::<GuestsSection>(),
     info::<EntitiesSection>(),
     info::<EgressSection>(),
+    info::<CollectionsSection>(),
     info::<MemorySection>(),
     info::<JournalSection>(),
     info::<ChaosSection>(),

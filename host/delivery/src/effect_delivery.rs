@@ -1,12 +1,17 @@
 //! Sends what the effects of this node's entities ask for. Each destination has a module here.
 
+mod collection;
 mod commands;
 mod http_request;
 
-use std::{panic::AssertUnwindSafe, sync::Arc};
+use std::{
+    panic::AssertUnwindSafe,
+    sync::{Arc, OnceLock},
+};
 
 use futures::FutureExt;
 use stead_api::CallError;
+use stead_collections::Collections;
 use stead_egress::Egress;
 use stead_model::{EntityType, Message, OutgoingRequest};
 use stead_node::{
@@ -19,7 +24,7 @@ use crate::{DeliveryPause, EventLeases, MessageRouter};
 /// The encoded result of a request, or why there is none.
 type SentResult = Result<Vec<u8>, SendError>;
 
-/// Sends requests to entities and to other services.
+/// Sends requests to entities, collections and other services.
 #[derive(Clone)]
 pub struct EffectDelivery<R> {
     router: R,
@@ -27,6 +32,7 @@ pub struct EffectDelivery<R> {
     egress: Egress,
     pause: Arc<DeliveryPause>,
     leases: Arc<EventLeases>,
+    collections: Arc<OnceLock<Arc<Collections>>>,
 }
 
 impl<R: MessageRouter> EffectDelivery<R> {
@@ -37,8 +43,9 @@ impl<R: MessageRouter> EffectDelivery<R> {
         egress: Egress,
         pause: Arc<DeliveryPause>,
         leases: Arc<EventLeases>,
+        collections: Arc<OnceLock<Arc<Collections>>>,
     ) -> Self {
-        Self { router, catalog, egress, pause, leases }
+        Self { router, catalog, egress, pause, leases, collections }
     }
 
     /// Sends each request, and gives the result to the sender's partition. The partitions limit how
@@ -93,6 +100,10 @@ impl<R: MessageRouter> EffectDelivery<R> {
         let result = match &delivery.request {
             OutgoingRequest::Http(request) => self.send_http(delivery, request).await,
             OutgoingRequest::GroupEvent(event) => self.leases.offer(delivery.id, event).await?,
+            // Boxed, because the tasks of all other deliveries would be as large as this future.
+            OutgoingRequest::Collection(update) => {
+                Box::pin(self.update_collection(delivery, update)).await
+            }
             OutgoingRequest::Message(_) => unreachable!("the outbox sends a message as a command"),
         };
         Some(result.map(|result| Message::encode_result(&result)))

@@ -11,13 +11,14 @@ use parking_lot::{Mutex, RwLock};
 use stead_api::{ComponentInfo, DeployError, DeployedType, VersionInfo};
 use stead_model::{
     ComponentHash, EntityType, EventNames, Manifest, SubscriptionChange, SubscriptionControls,
-    SubscriptionId, TimestampMs, TypeVersion, topic,
+    SubscriptionId, TimestampMs, TypeVersion, collection, topic,
 };
 use stead_partition::{Deployment, ServiceChange};
 use stead_sandbox::Sandbox;
 
 use crate::{
     component_store::ComponentStore,
+    name_kinds,
     partitions::Partitions,
     route_conflict,
     sandbox_guests::{Component, DeployedComponent, SandboxGuests},
@@ -82,6 +83,18 @@ impl Deployments {
             component: hash,
             bytes: bytes.len() as u64,
             description: component.description(),
+        })
+    }
+
+    /// Whether a stored component is a collection, or reads one. Blocks meanwhile.
+    ///
+    /// # Errors
+    /// If the component can't be loaded.
+    pub fn needs_collections(&self, hash: ComponentHash) -> Result<bool, DeployError> {
+        Ok(match self.load_stored(hash)? {
+            Component::Wasm(component) => component.reads_collections(),
+            Component::Topic { .. } => false,
+            Component::Collection => true,
         })
     }
 
@@ -152,16 +165,8 @@ impl Deployments {
             )));
         }
         let current = metadata.get(&manifest.entity_type).cloned().unwrap_or_default();
-        let is_topic = |hash| hash == ComponentStore::hash(topic::COMPONENT);
-        if current
-            .versions
-            .last()
-            .is_some_and(|deployed| is_topic(deployed.component) != is_topic(hash))
-        {
-            return Err(DeployError::Manifest(format!(
-                "a topic and an entity type can't both have the name {}; choose another name",
-                manifest.entity_type
-            )));
+        if let Some(conflict) = name_kinds::find_conflict(&current.versions, hash, &manifest) {
+            return Err(DeployError::Manifest(conflict));
         }
         Ok(current.with_deployment(VersionMetadata {
             version: TypeVersion(0),
@@ -236,6 +241,9 @@ impl Deployments {
     fn load(&self, bytes: &[u8]) -> Result<Component, DeployError> {
         if bytes == topic::COMPONENT {
             return Ok(Component::Topic { bytes_max: self.outcome_bytes_max });
+        }
+        if bytes == collection::COMPONENT {
+            return Ok(Component::Collection);
         }
         self.sandbox.load(bytes).map(Component::Wasm).map_err(|error| match error.is_host_error() {
             true => DeployError::storage(error),

@@ -16,6 +16,7 @@ mod deployments;
 mod entity_reader;
 mod entity_timers;
 mod feed_read;
+mod name_kinds;
 mod node;
 mod partition_actor;
 mod partition_events;
@@ -52,6 +53,9 @@ pub use stead_partition::{
     Delivery, EngineConfig, PlantedBug, SUBSCRIBED_BYTES_MAX, SendError, SendResult, ServiceChange,
     ServiceDelivery,
 };
-pub use stead_sandbox::{Compiler, LoadLimits, SandboxOptions, compile_worker_main};
+pub use stead_sandbox::{
+    CollectionReadError, CollectionReader, Compiler, LoadLimits, SandboxOptions,
+    compile_worker_main,
+};
 pub use type_catalog::{TypeCatalog, TypeChange};
 pub use type_metadata::{TypeMetadata, TypeMetadataError, VersionMetadata};

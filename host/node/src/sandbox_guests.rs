@@ -3,7 +3,7 @@
 use std::{sync::LazyLock, time::Instant};
 
 use stead_model::{
-    Address, Command, Description, EntityType, Event, Outcome, Query, Rejection, topic,
+    Address, Command, Description, EntityType, Event, Outcome, Query, Rejection, collection, topic,
 };
 use stead_partition::{GuestFault, Guests};
 use stead_sandbox::{Entity, LoadedComponent, SandboxFault};
@@ -15,6 +15,8 @@ pub enum Component {
     Wasm(LoadedComponent),
     /// The built-in code of topics, with the size limit of a publication.
     Topic { bytes_max: usize },
+    /// A collection. It has neither commands nor queries.
+    Collection,
 }
 
 impl Component {
@@ -22,6 +24,7 @@ impl Component {
         match self {
             Self::Wasm(component) => component.description().clone(),
             Self::Topic { .. } => topic::description(),
+            Self::Collection => collection::description(),
         }
     }
 }
@@ -30,6 +33,7 @@ impl Component {
 pub enum Instance {
     Wasm(Box<stead_sandbox::Instance>),
     Topic { bytes_max: usize },
+    Collection,
 }
 
 /// A loaded component, and the type that it is deployed as.
@@ -68,6 +72,7 @@ impl Guests for SandboxGuests {
                 Instance::Wasm(component.instantiate(&code.entity_type).map_err(fault)?.into())
             }
             Component::Topic { bytes_max } => Instance::Topic { bytes_max: *bytes_max },
+            Component::Collection => Instance::Collection,
         })
     }
 
@@ -126,6 +131,9 @@ impl Guests for SandboxGuests {
                 Err(GuestFault::Host("the entity is of another instance".into()))
             }
             (Instance::Topic { bytes_max }, _) => Ok(topic::publish(body, *bytes_max)),
+            (Instance::Collection, _) => {
+                Err(GuestFault::Host("a collection has no commands".into()))
+            }
         }
     }
 
@@ -163,7 +171,7 @@ impl Guests for SandboxGuests {
     fn memory_bytes(&self, instance: &Instance) -> usize {
         match instance {
             Instance::Wasm(instance) => instance.memory_bytes(),
-            Instance::Topic { .. } => 0,
+            Instance::Topic { .. } | Instance::Collection => 0,
         }
     }
 

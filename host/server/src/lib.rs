@@ -118,7 +118,6 @@ pub async fn run_until(
     let memory = memory_budget(&config);
     memory.log();
     let node_options = options::node(&config, &memory)?;
-    let egress = options::egress(&config);
     let cluster_options = options::cluster(&config, addresses.ingress)?;
     // The servers accept requests from now on, and answer 503 until the cluster is open. They
     // stop later than the node resigns, so that callers can use it until then.
@@ -148,10 +147,8 @@ pub async fn run_until(
         tokio::spawn(serve_monitoring(listener, service, stop_serving.requested().boxed()))
     }));
     let runtime = tokio::runtime::Handle::current();
-    let views = options::views(&memory);
-    let level_max = options::level_max(&config);
-    let open =
-        move || Cluster::open(node_options, egress, views, cluster_options, level_max, &runtime);
+    let services = options::services(&config, &memory);
+    let open = move || Cluster::open(node_options, services, cluster_options, &runtime);
     let (cluster, threads) = tokio::task::spawn_blocking(open)
         .await
         .map_err(|error| CliError::failed(format!("could not open the node: {error}")))?

@@ -27,6 +27,9 @@ pub struct MemoryBudget {
     pub bodies: u64,
     pub views: u64,
     pub guests: u64,
+    /// The limit of the collections. Beyond `collections_reserved`, they borrow what the other parts don't use.
+    pub collections: u64,
+    collections_reserved: u64,
     /// The limit of the compiler. Beyond `compiler_reserved`, it borrows what the other parts don't use.
     pub compiler: u64,
     compiler_reserved: u64,
@@ -49,6 +52,9 @@ impl MemoryBudget {
             bodies: set_or(config.ingress.bodies_size_max, bodies),
             views: set_or(section.views_max, views).min(ViewOptions::MEMORY_BYTES_MAX),
             guests: 0,
+            collections: set_or(section.collections_max, total / 8),
+            // Most nodes have few or no collections.
+            collections_reserved: section.collections_max.0,
             compiler: set_or(section.compiler_max, compiler.max((total / 2).min(1_024 * MIB))),
             compiler_reserved: set_or(section.compiler_max, compiler).min(compiler),
             reserve: (total / 8).max(64 * MIB),
@@ -83,11 +89,12 @@ impl MemoryBudget {
 
     fn limits(&self) -> String {
         format!(
-            "memory.guests-max={}, memory.compiler-max={}, memory.views-max={}, \
+            "memory.guests-max={}, memory.compiler-max={}, memory.views-max={}, memory.collections-max={}, \
              memory.store-caches={}, memory.request-heads-max={}, ingress.bodies-size-max={}",
             rounded(self.guests),
             rounded(self.compiler),
             rounded(self.views),
+            rounded(self.collections),
             rounded(self.store_caches),
             rounded(self.request_heads),
             rounded(self.bodies),
@@ -120,7 +127,7 @@ impl MemoryBudget {
         let Self { store_caches, request_heads, bodies, views, guests, .. } = *self;
         [store_caches, request_heads, bodies, views, guests, self.compiler_reserved, self.reserve]
             .into_iter()
-            .fold(0, u64::saturating_add)
+            .fold(self.collections_reserved, u64::saturating_add)
     }
 }
 
@@ -186,6 +193,18 @@ mod tests {
         assert_eq!(limits_mib(&config, 2_048), [292, 200, 100, 500, 300, 400]);
         config.memory.guests_max = ByteSize::mib(900);
         assert_eq!(limits_mib(&config, 2_048), [900, 200, 100, 500, 300, 400]);
+    }
+
+    #[test]
+    fn collections_take_from_guests_only_if_their_limit_is_set() {
+        let mut config = defaults();
+        let limits = |config: &NodeConfig| {
+            let budget = MemoryBudget::new(config, 512 * MIB);
+            (budget.collections / MIB, budget.guests / MIB)
+        };
+        assert_eq!(limits(&config), (64, 160));
+        config.memory.collections_max = ByteSize::mib(80);
+        assert_eq!(limits(&config), (80, 80));
     }
 
     #[test]

@@ -7,8 +7,8 @@ use std::{
 };
 
 use stead_cluster::{
-    AdvertisedAddresses, ClusterOptions, EgressOptions, HandoverMode, PlacementSettings, Replicas,
-    SnapshotTransferLimits, ViewOptions,
+    AdvertisedAddresses, ClusterOptions, CollectionOptions, EgressOptions, HandoverMode,
+    PlacementSettings, Replicas, ServiceOptions, SnapshotTransferLimits, ViewOptions,
 };
 use stead_config::{Bootstrap, ByteSize, Handover, NodeConfig, duration};
 use stead_ingress::{AdminOptions, BodyLimits, ConnectionLimits, IngressOptions};
@@ -88,8 +88,21 @@ pub fn node(config: &NodeConfig, memory: &MemoryBudget) -> Result<NodeOptions, C
     })
 }
 
+/// Options of what the node serves.
+pub fn services(config: &NodeConfig, memory: &MemoryBudget) -> ServiceOptions {
+    let collections = CollectionOptions {
+        bytes_max: size(memory.collections),
+        key_retention: config.collections.key_retention,
+        cleanup_interval: config.collections.cleanup_interval,
+        absence_max: config.collections.absence_max,
+        ..CollectionOptions::default()
+    };
+    let (egress, views) = (egress(config), views(memory));
+    ServiceOptions { egress, views, collections, level_max: level_max(config) }
+}
+
 /// Options of the views.
-pub fn views(memory: &MemoryBudget) -> ViewOptions {
+fn views(memory: &MemoryBudget) -> ViewOptions {
     ViewOptions {
         query_command: Arc::new(worker_process::query_command),
         memory_bytes_max: memory.views,
@@ -97,7 +110,7 @@ pub fn views(memory: &MemoryBudget) -> ViewOptions {
 }
 
 /// What entities can reach outside the cluster.
-pub fn egress(config: &NodeConfig) -> EgressOptions {
+fn egress(config: &NodeConfig) -> EgressOptions {
     let section = &config.egress;
     EgressOptions {
         allows_local: section.allow_local,
@@ -185,7 +198,7 @@ pub fn cluster(
 }
 
 /// The highest format level that the program and the settings allow.
-pub fn level_max(config: &NodeConfig) -> FormatLevel {
+fn level_max(config: &NodeConfig) -> FormatLevel {
     match config.cluster.format_level_max {
         0 => FormatLevel::LATEST,
         max => FormatLevel(max).min(FormatLevel::LATEST),

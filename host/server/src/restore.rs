@@ -11,6 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use stead_cluster::{ClusterFile, ClusterFileError, InitialReplication};
+use stead_collections::{BackupLoader, RedbStorage, StorageError};
 use stead_consensus::RestoredJournal;
 use stead_journal::{EntryDecodeError, JournalError, JournalOptions, RealDisk, decode_entry};
 use stead_model::{ClusterId, PartitionId};
@@ -25,6 +26,7 @@ pub struct Restore {
     pub journal: RestoredJournal,
     /// The new node's components.
     pub components: ComponentStore,
+    collections: Option<BackupLoader>,
     data: PathBuf,
     _lock: fs::File,
 }
@@ -57,6 +59,9 @@ pub enum RestoreError {
     /// A component can't be written.
     #[error(transparent)]
     Component(#[from] ComponentStoreError),
+    /// The collections are damaged, or can't be written.
+    #[error(transparent)]
+    Collections(#[from] StorageError),
     /// The cluster's id can't be read or written.
     #[error(transparent)]
     ClusterFile(#[from] ClusterFileError),
@@ -94,6 +99,7 @@ impl Restore {
                 Arc::new(RealDisk::open(&partial.join("journal"))?),
                 options,
             )?,
+            collections: None,
             data: data.to_owned(),
             _lock: lock,
         })
@@ -106,10 +112,19 @@ impl Restore {
         Ok(self.journal.apply(partition, &entries?)?)
     }
 
+    /// Adds the next part of the collections.
+    pub fn add_to_collections(&mut self, part: &[u8]) -> Result<(), RestoreError> {
+        Ok(self.collections.get_or_insert_default().push(part)?)
+    }
+
     /// Completes the restore. A cluster gets a new id, so that nodes of the old cluster can't join it.
     pub fn finish(self, is_clustered: bool) -> Result<(), RestoreError> {
         let partial = self.data.join(PARTIAL);
-        self.journal.finish(Clock::system().now())?;
+        let now = Clock::system().now();
+        self.journal.finish(now)?;
+        if let Some(collections) = self.collections {
+            collections.finish(Box::new(RedbStorage::open(&partial)), now.get())?;
+        }
         if is_clustered {
             InitialReplication::of(&partial).mark_pending()?;
             ClusterFile {

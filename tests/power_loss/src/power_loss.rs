@@ -67,15 +67,14 @@ fn open(
         workers: 2,
     };
     let views = ViewOptions::new(Arc::new(|| unreachable!("the test has no views")));
-    let (node, threads) = Cluster::open(
-        options,
-        EgressOptions::default(),
+    let services = stead_cluster::ServiceOptions {
+        egress: EgressOptions::default(),
         views,
-        None,
-        stead_model::FormatLevel::LATEST,
-        runtime,
-    )
-    .expect("the node opens after a power loss");
+        collections: stead_cluster::CollectionOptions::default(),
+        level_max: stead_model::FormatLevel::LATEST,
+    };
+    let (node, threads) =
+        Cluster::open(options, services, None, runtime).expect("the node opens after a power loss");
     (Arc::new(node), threads)
 }
 

@@ -1,4 +1,4 @@
-//! The metadata log: events of three addresses in the metadata partition, stored and replicated
+//! The metadata log: events of a few addresses in the metadata partition, stored and replicated
 //! like those of entities.
 
 use std::{sync::Arc, time::Duration};
@@ -7,7 +7,7 @@ use stead_consensus::{Batch, Consensus, Proposal};
 use stead_journal::StoredEvent;
 use stead_model::{
     Address, Cause, Event, Item, Lifecycle, LogIndex, OutcomeItem, PartitionCount, PartitionId,
-    RequestDigest, RequestId, SequenceNumber, Term, TypeVersion,
+    RequestDigest, RequestId, SequenceNumber, SnapshotItem, Term, TypeVersion,
 };
 use stead_node::Clock;
 use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
@@ -31,6 +31,8 @@ pub enum Stream {
     Nodes,
     /// Changes of views.
     Views,
+    /// The roster of the collections. Only the last event is kept. Since `FormatLevel::COLLECTIONS`.
+    Roster,
 }
 
 impl Stream {
@@ -40,6 +42,7 @@ impl Stream {
             Self::FormatLevel => "metadata/format-level",
             Self::Nodes => "metadata/nodes",
             Self::Views => "metadata/views",
+            Self::Roster => "metadata/roster",
         };
         text.parse().expect("a valid address")
     }
@@ -183,11 +186,24 @@ impl MetadataChange {
             effects: Vec::new(),
             events,
         });
+        // A store drops only events that a snapshot includes.
+        let truncation = (stream == Stream::Roster).then(|| {
+            Item::Snapshot(SnapshotItem {
+                address: stream.address(),
+                version: TypeVersion(1),
+                sequence: through,
+                state: Vec::new(),
+                drop_events_through: Some(last),
+            })
+        });
         let (sender, result) = oneshot::channel();
         log.consensus.propose(Proposal {
             partition: log.partition,
             term,
-            batch: Batch { appended_at: now, items: vec![item] },
+            batch: Batch {
+                appended_at: now,
+                items: [item].into_iter().chain(truncation).collect(),
+            },
             done: Box::new(move |result| drop(sender.send(result))),
         });
         let unknown = |error: String| MetadataError::OutcomeUnknown(error);
@@ -239,12 +255,15 @@ mod tests {
 
     #[test]
     fn streams_keep_their_addresses() {
-        for stream in [Stream::FormatLevel, Stream::Types, Stream::Nodes, Stream::Views] {
+        for stream in
+            [Stream::FormatLevel, Stream::Types, Stream::Nodes, Stream::Views, Stream::Roster]
+        {
             let golden = match stream {
                 Stream::FormatLevel => "metadata/format-level",
                 Stream::Types => "metadata/types",
                 Stream::Nodes => "metadata/nodes",
                 Stream::Views => "metadata/views",
+                Stream::Roster => "metadata/roster",
             };
             assert_eq!(stream.address().to_string(), golden);
         }

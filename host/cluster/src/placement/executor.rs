@@ -12,9 +12,9 @@ use stead_model::{Backoff, NodeId, PartitionCount, PartitionId, SequenceNumber};
 use stead_placement::Step;
 use tokio::time::Instant;
 
+use super::prerequisites::LeaderPrerequisites;
 use crate::{
-    membership::liveness::LivenessTable, metadata::type_sync::TypeSync,
-    requests::sync_types::SyncTypes, rpc::client::RpcClient,
+    membership::liveness::LivenessTable, requests::sync_types::SyncTypes, rpc::client::RpcClient,
 };
 
 /// How long the next leader may take to load the deployed types.
@@ -97,15 +97,16 @@ impl StepExecutor {
         }
     }
 
-    /// A node that has just joined loads the deployed types before it can lead.
+    /// A node that has just joined loads the deployed types and the collections before it can lead.
     async fn check_types_synced(&self, node: NodeId) -> Result<(), String> {
         let request = SyncTypes { through: SequenceNumber(0) };
         let deadline = Instant::now() + SYNC_TIMEOUT;
         match self.rpc.call(node, request, deadline).await {
             Ok(true) => Ok(()),
-            Ok(false) | Err(_) => {
-                Err(format!("node {} has not loaded all deployed types yet", node.short()))
-            }
+            Ok(false) | Err(_) => Err(format!(
+                "node {} has not loaded all deployed types and collections yet",
+                node.short()
+            )),
         }
     }
 
@@ -144,26 +145,28 @@ impl StepExecutor {
         self.consensus.leading_term(partition).borrow().is_some()
     }
 
-    /// Whenever this node lacks a deployed type, passes its partitions on to nodes that have all types.
+    /// Whenever this node lacks a deployed type or the collections, passes its partitions on to nodes that have all.
     ///
     /// Placement gives such a node no leadership. But the node votes, so it can win an election, and compiling
     /// can take much longer than callers wait. It must not abstain from elections: it may have the only newest log.
-    pub async fn pass_on_while_loading(&self, types: &TypeSync) {
+    pub async fn pass_on_while_loading(&self, prerequisites: &LeaderPrerequisites) {
         let (mut delays, mut failed) = (PASS_ON_DELAYS, BTreeSet::new());
         loop {
-            types.wait_until_unsynced().await;
+            prerequisites.wait_until_unmet().await;
             tokio::time::sleep(delays.next_delay()).await;
-            if types.is_synced() || !self.count.all().any(|partition| self.leads(partition)) {
+            if prerequisites.are_met() || !self.count.all().any(|partition| self.leads(partition)) {
                 delays.reset();
                 continue;
             }
             // A stopping node refuses, so the next attempt goes to another node.
             let targets = &self.synced_peers().await - &std::mem::take(&mut failed);
             let mut led = self.led_groups().await;
-            led.retain(|(partition, _)| *partition != self.count.metadata() && !types.is_synced());
+            led.retain(|(partition, _)| {
+                *partition != self.count.metadata() && !prerequisites.are_met()
+            });
             let transfers = next_leaders(&led, &targets, &targets).into_iter().map(
                 |(partition, to)| async move {
-                    tracing::info!(%partition, to = %to.short(), "passing on a leadership, because types are missing");
+                    tracing::info!(%partition, to = %to.short(), "passing on a leadership, because types or collections are missing");
                     (to, self.transfer(partition, to).await)
                 },
             );

@@ -7,5 +7,6 @@ pub mod cluster_view;
 pub mod controller;
 pub mod drain;
 pub mod executor;
+pub mod prerequisites;
 pub mod step_tracker;
 pub mod unwritable_disks;

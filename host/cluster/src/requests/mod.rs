@@ -9,6 +9,7 @@ pub mod cancel_timer;
 pub mod change_type;
 pub mod change_view;
 pub mod check_admission;
+pub mod collections;
 pub mod command;
 pub mod commits;
 pub mod component;
@@ -53,6 +54,7 @@ pub mod view_copy;
 use std::sync::{Arc, OnceLock};
 
 use stead_backup::ReplicaReader;
+use stead_collections::Collections;
 use stead_delivery::{DeliveryPause, EventLeases};
 use stead_node::{ActorGuests, TypeCatalog};
 use stead_views::Views;
@@ -66,7 +68,10 @@ use crate::{
     },
     operations::{node_details::OwnDetails, node_health::HealthReporter},
     own_groups::OwnGroups,
-    placement::{controller::PlacementController, drain::Drain, executor::StepExecutor},
+    placement::{
+        controller::PlacementController, drain::Drain, executor::StepExecutor,
+        prerequisites::LeaderPrerequisites,
+    },
     rpc::server::RpcServer,
 };
 
@@ -80,6 +85,9 @@ pub(crate) struct Handlers<G: ActorGuests> {
     pub view_changes: Arc<ViewChanges>,
     /// Set when the node has opened its views.
     pub views: Arc<OnceLock<Arc<Views>>>,
+    /// Set when the node has opened its collections.
+    pub collections: Arc<OnceLock<Arc<Collections>>>,
+    pub prerequisites: Arc<LeaderPrerequisites>,
     pub health: Arc<HealthReporter>,
     pub details: Arc<(Arc<HealthReporter>, Arc<OwnDetails>)>,
     pub counters: Arc<dyn Fn() -> stead_api::NodeCounters + Send + Sync>,
@@ -136,7 +144,7 @@ requests! {
     target_placements::TargetPlacements => controller,
     component::Component => catalog,
     store_component::StoreComponent => type_sync,
-    sync_types::SyncTypes => type_sync,
+    sync_types::SyncTypes => prerequisites,
     group_statuses::GroupStatuses => groups,
     node_health::NodeHealth => health,
     check_admission::CheckAdmission => removed,
@@ -157,4 +165,5 @@ requests! {
     subscription_problems::SubscriptionProblems => entities,
     discard_snapshot::DiscardSnapshot => entities,
     timer_failures::TimerFailures => entities,
+    collections::Collections => collections,
 }

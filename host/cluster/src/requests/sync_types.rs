@@ -1,4 +1,6 @@
 //! Wait until all types up to this change of the metadata are loaded. The reply says whether they are.
+//!
+//! Without a change, the sender asks whether the receiver can lead partitions.
 
 use std::sync::Arc;
 
@@ -6,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use stead_model::SequenceNumber;
 
 use crate::{
-    metadata::type_sync::TypeSync,
+    placement::prerequisites::LeaderPrerequisites,
     rpc::request::{Call, Handler, define_request},
 };
 
@@ -17,8 +19,9 @@ pub struct SyncTypes {
 
 define_request!(SyncTypes, tag 25, since FIRST, reply 23 => bool);
 
-impl Handler<SyncTypes> for TypeSync {
+impl Handler<SyncTypes> for LeaderPrerequisites {
     async fn handle(self: Arc<Self>, request: SyncTypes, _: Call) -> bool {
-        self.wait_until_synced(request.through).await.is_ok()
+        self.types.wait_until_synced(request.through).await.is_ok()
+            && (request.through > SequenceNumber(0) || self.are_met())
     }
 }

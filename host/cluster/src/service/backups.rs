@@ -9,10 +9,11 @@ use std::{
 use stead_api::{BackupRequest, BackupResponse, CallError, Cut, DeployError};
 use stead_backup::{CutNodes, determine_cut};
 use stead_model::{ComponentHash, EntryId, FormatLevel, LogIndex, NodeId, PartitionId};
-use stead_node::{Clock, SandboxGuests, run_blocking};
+use stead_node::{SandboxGuests, run_blocking};
 use tokio::time::{Instant, timeout};
 
 use crate::{
+    cluster::Inner,
     core::Core,
     requests::{
         begin_cut::BeginCut, commits::Commits, end_cut::EndCut, read_replica::ReadReplica,
@@ -28,8 +29,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// `cluster` is the id of the cluster, or of a single node.
 pub async fn serve(
-    core: &Core<SandboxGuests>,
-    clock: &Clock,
+    Inner { core, node, collections, .. }: &Inner,
     cluster: String,
     request: BackupRequest,
 ) -> Result<BackupResponse, CallError> {
@@ -42,7 +42,7 @@ pub async fn serve(
     match request {
         BackupRequest::Cut(mut copied) => {
             copied.retain(|partition, _| *partition <= count.metadata());
-            let time = clock.now();
+            let time = node.clock().now();
             let partitions =
                 determine_cut(core.rpc(), core.status.liveness.alive(), count, copied).await?;
             let metadata =
@@ -51,7 +51,17 @@ pub async fn serve(
             let components = components
                 .map_err(|_| unavailable("this node lacks the latest metadata"))?
                 .map_err(unavailable)?;
-            Ok(BackupResponse::Cut(Cut { cluster, level, time, partitions, components }))
+            let cut = Cut { cluster, level, time, partitions, components };
+            Ok(match collections.is_in_use() {
+                true => BackupResponse::CutWithCollections(cut),
+                false => BackupResponse::Cut(cut),
+            })
+        }
+        BackupRequest::Collections(position) => {
+            let part = collections.read_backup(&position, Instant::now() + READ_TIMEOUT).await;
+            Ok(part
+                .map_err(unavailable)?
+                .map_or(BackupResponse::Missing, BackupResponse::Collections))
         }
         BackupRequest::Replica(node, partition, read) => {
             let (request, deadline) =

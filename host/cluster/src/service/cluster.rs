@@ -66,7 +66,7 @@ impl ClusterService for Cluster {
                     return Err(CallError::unavailable("this node has not joined a cluster"));
                 }
             };
-            backups::serve(&self.0.core, self.0.node.clock(), cluster, request).await
+            backups::serve(&self.0, cluster, request).await
         })
     }
 }

@@ -3,6 +3,7 @@
 mod backups;
 mod calls;
 mod cluster;
+mod collections;
 mod entities;
 mod feed;
 mod status;

@@ -16,6 +16,7 @@ impl StatusService for Cluster {
             None => Vec::new(),
         };
         problems.extend(self.0.core.type_sync.problem());
+        problems.extend(self.0.collections.failure());
         problems
             .extend(self.0.core.details.is_withdrawn().then(|| "the node is about to stop".into()));
         status.ready &= problems.is_empty();
@@ -50,6 +51,9 @@ impl StatusService for Cluster {
             }
             if member.own_drain.is_marked() {
                 // Placement gives the node no replicas yet.
+                return true;
+            }
+            if self.0.collections.is_loading() {
                 return true;
             }
             let (core, status) = (&self.0.core, self.cluster_status().await);

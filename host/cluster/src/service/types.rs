@@ -1,6 +1,6 @@
 //! Implements [`TypeService`] for a node.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use stead_api::{CallError, ComponentInfo, DeployError, DeployedType, TypeService, VersionInfo};
@@ -8,6 +8,9 @@ use stead_model::{ComponentHash, EntityType, EventNames, FormatLevel, Manifest, 
 use stead_node::{TypeChange, run_blocking};
 
 use crate::{cluster::Cluster, rpc::client::needs_level};
+
+/// How long the deployment of a collection waits until all nodes are in the roster.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl TypeService for Cluster {
     fn types(&self) -> Arc<Vec<Arc<DeployedType>>> {
@@ -43,18 +46,16 @@ impl TypeService for Cluster {
         manifest: Manifest,
     ) -> BoxFuture<'_, Result<Arc<DeployedType>, DeployError>> {
         Box::pin(async move {
-            // This also lets a new cluster reach its level before it has entities.
-            if !self.0.core.level.reaches(FormatLevel::DELETIONS).await
-                && manifest.reads_deletions()
-            {
-                return Err(DeployError::Limit(needs_level(
-                    "the event @deleted",
-                    FormatLevel::DELETIONS,
-                )));
-            }
+            self.check_level(component, &manifest).await?;
             let entity_type = manifest.entity_type.clone();
             self.change_type(TypeChange::Deploy { component, manifest: manifest.into() }).await?;
-            self.deployed(&entity_type)
+            let deployed = self.deployed(&entity_type)?;
+            // Callers may send their first update to any node.
+            if deployed.is_collection() && !self.0.collections.wait_for_members(JOIN_TIMEOUT).await
+            {
+                tracing::warn!(collection = %entity_type, "not all nodes can update collections yet");
+            }
+            Ok(deployed)
         })
     }
 
@@ -81,6 +82,31 @@ impl Cluster {
             return Err(DeployError::Stopping);
         }
         self.0.core.change_type(change).await.map(drop)
+    }
+
+    /// Refuses a version that nodes of the cluster's format level can't serve.
+    async fn check_level(
+        &self,
+        component: ComponentHash,
+        manifest: &Manifest,
+    ) -> Result<(), DeployError> {
+        let level = &self.0.core.level;
+        // This also lets a new cluster reach its level before it has entities.
+        if !level.reaches(FormatLevel::DELETIONS).await && manifest.reads_deletions() {
+            let reason = needs_level("the event @deleted", FormatLevel::DELETIONS);
+            return Err(DeployError::Limit(reason));
+        }
+        if level.report().cluster >= FormatLevel::COLLECTIONS {
+            return Ok(());
+        }
+        let deployments = Arc::clone(self.0.node.deployments());
+        let is_needed = run_blocking(move || deployments.needs_collections(component)).await;
+        // The metadata leader reports it if this node lacks the component.
+        if matches!(is_needed, Ok(Ok(true))) && !level.reaches(FormatLevel::COLLECTIONS).await {
+            let what = "a collection, or a component that can read collections,";
+            return Err(DeployError::Limit(needs_level(what, FormatLevel::COLLECTIONS)));
+        }
+        Ok(())
     }
 
     /// The type after a change. This node has tried to load the current version.

@@ -96,6 +96,7 @@ structs! {
         cluster: String, level: FormatLevel, time: TimestampMs, partitions: BTreeMap<PartitionId, (NodeId, EntryId)>,
         components: BTreeMap<ComponentHash, bool>,
     }
+    CollectionsPart { content: Bytes, position: Bytes, is_last: bool }
     SubscriptionProblems { skipped: api::ProblemCount, failures: api::ProblemCount }
     TargetPlacement { leader: Option<String>, nodes: Vec<String>, reason: Option<String>, progress: Option<String> }
     #[serde(rename_all = "kebab-case")]
@@ -187,6 +188,8 @@ enums! {
         Export(id: u64, last: EntryId),
         Bytes(bytes: Bytes),
         Missing,
+        CutWithCollections(cut: api::Cut),
+        Collections(part: api::CollectionsPart),
     }
     #[serde(rename_all = "kebab-case")]
     SenderKind { Client, Entity, Timer, Response }

@@ -45,6 +45,7 @@ own_form!((), bool, u8, u16, u64, String, Cow<'static, str>, Arc<str>, bytes::By
 own_form!(
     stead_consensus::GroupStatus,
     stead_views::CopyPart,
+    stead_collections::Reply,
     std::collections::BTreeSet<model::EntityType>
 );
 own_form!(

@@ -1,0 +1,37 @@
+//! Entity types, topics and collections share their names. A name keeps its kind, because its data outlives its versions.
+
+use stead_model::{ComponentHash, Manifest, topic};
+
+use crate::{component_store::ComponentStore, type_metadata::VersionMetadata};
+
+/// Why a new version doesn't fit the earlier versions of its name.
+pub(crate) fn find_conflict(
+    earlier: &[VersionMetadata],
+    component: ComponentHash,
+    manifest: &Manifest,
+) -> Option<String> {
+    let (name, last) = (&manifest.entity_type, earlier.last()?);
+    let mut kinds = [kind(last.component, &last.manifest), kind(component, manifest)];
+    kinds.sort_unstable();
+    let [one, other] = kinds;
+    if one != other {
+        return Some(format!(
+            "{one} and {other} can't both have the name {name}; choose another name"
+        ));
+    }
+    let settings = manifest.collection.as_ref()?;
+    let mut others = earlier.iter().filter_map(|version| version.manifest.collection.as_ref());
+    let changed = others.find(|earlier| !settings.keeps_kinds_of(earlier))?;
+    Some(format!(
+        "the collection {name} is a {}, and its kind and those of its fields can't change; choose another name",
+        changed.kind
+    ))
+}
+
+fn kind(component: ComponentHash, manifest: &Manifest) -> &'static str {
+    match manifest.collection {
+        Some(_) => "a collection",
+        None if component == ComponentStore::hash(topic::COMPONENT) => "a topic",
+        None => "an entity type",
+    }
+}
