@@ -32,6 +32,11 @@ pub enum BackupError {
     /// With a time in the future, retention would delete all earlier points.
     #[error("the clocks of this machine and of the node differ by minutes; correct them")]
     ClockSkew,
+    /// The copy of the collections was interrupted again and again.
+    #[error(
+        "the nodes interrupted the copy of the collections several times; try again when no node is joining"
+    )]
+    CollectionsInterrupted,
     /// A full copy took too long.
     #[error(
         "the nodes deleted their log while the stores were copied; raise journal.log-retention-size and journal.log-retention-age"

@@ -11,8 +11,10 @@
 //! | `components/HASH` | a component |
 //! | `partitions/PARTITION/GENERATION/store/NUMBER` | a chunk of the store |
 //! | `partitions/PARTITION/GENERATION/log/LAST-PREVIOUS` | the entries after one entry, up to another |
+//! | `collections/GENERATION/NAME-PREVIOUS` | a part of the collections, or of their later updates |
 #![forbid(unsafe_code)]
 
+mod collections_copy;
 mod cut;
 mod error;
 mod replica_reader;
@@ -22,6 +24,7 @@ mod retention;
 mod s3;
 mod writer;
 
+pub use collections_copy::CollectionsCopy;
 pub use cut::{CutNodes, determine_cut};
 pub use error::BackupError;
 pub use replica_reader::{READ_BYTES, ReplicaReader};

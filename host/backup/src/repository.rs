@@ -3,7 +3,10 @@
 //! An object has a byte for its format, a checksum, and a value in postcard that is compressed with LZ4 and perhaps
 //! encrypted. Checksum and encryption include the path, so that objects can't be swapped.
 
-use std::{cell::Cell, collections::BTreeSet};
+use std::{
+    cell::Cell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::{ObjectStore, ObjectStoreExt as _, local::LocalFileSystem, prefix::PrefixStore};
@@ -134,6 +137,28 @@ impl Repository {
         let paths =
             listed.objects.iter().map(|object| &object.location).chain(&listed.common_prefixes);
         Ok(paths.filter_map(|path| Some(path.filename()?.to_owned())).collect())
+    }
+
+    /// The paths of the objects `NAME-PREVIOUS` after one name, up to another. Follows the chain backwards, to skip
+    /// objects of interrupted backups.
+    pub(crate) async fn chain(
+        &self,
+        directory: &str,
+        after: &str,
+        through: &str,
+    ) -> Result<Vec<String>, BackupError> {
+        let names = self.list(directory).await?;
+        let mut predecessors: BTreeMap<_, _> =
+            names.iter().filter_map(|name| name.split_once('-')).collect();
+        let (mut paths, mut last) = (Vec::new(), through);
+        while last != after {
+            let previous =
+                predecessors.remove(last).ok_or_else(|| BackupError::LogGap(directory.into()))?;
+            paths.push(format!("{directory}/{last}-{previous}"));
+            last = previous;
+        }
+        paths.reverse();
+        Ok(paths)
     }
 
     pub(crate) async fn delete(&self, path: &str) -> Result<(), BackupError> {

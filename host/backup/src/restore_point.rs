@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use stead_model::{ComponentHash, EntryId, FormatLevel, PartitionId, TimestampMs};
 
-use crate::{error::BackupError, repository::Repository};
+use crate::{collections_copy::CollectionsCopy, error::BackupError, repository::Repository};
 
 /// A complete backup: the state of a cluster at a consistent cut.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -22,6 +22,9 @@ pub struct RestorePoint {
     pub components: BTreeSet<ComponentHash>,
     /// The partitions, including the metadata partition.
     pub partitions: BTreeMap<PartitionId, PartitionCopy>,
+    /// The collections, if the cluster has any. Otherwise the encoded point ends before this field.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "unless_ended")]
+    pub collections: Option<CollectionsCopy>,
 }
 
 /// A copy of a store, and the log entries after it.
@@ -77,26 +80,14 @@ impl PartitionCopy {
         (0..self.store.count).map(move |index| self.chunk_path(partition, index))
     }
 
-    /// The paths of the log's objects, in order. Follows the chain backwards, to skip objects of interrupted backups.
+    /// The paths of the log's objects, in order.
     pub async fn log_paths(
         &self,
         repository: &Repository,
         partition: PartitionId,
     ) -> Result<Vec<String>, BackupError> {
         let directory = format!("{}/log", self.directory(partition));
-        let names = repository.list(&directory).await?;
-        let mut predecessors: BTreeMap<_, _> =
-            names.iter().filter_map(|name| name.split_once('-')).collect();
-        let (mut paths, mut last) = (Vec::new(), entry_name(self.last));
-        while last != entry_name(self.base) {
-            let after = predecessors
-                .remove(last.as_str())
-                .ok_or_else(|| BackupError::LogGap(directory.clone()))?;
-            paths.push(format!("{directory}/{last}-{after}"));
-            last = after.to_owned();
-        }
-        paths.reverse();
-        Ok(paths)
+        repository.chain(&directory, &entry_name(self.base), &entry_name(self.last)).await
     }
 
     /// Whether all objects exist. They are not read.
@@ -141,6 +132,13 @@ pub fn component_path(hash: ComponentHash) -> String {
 
 pub(crate) fn partition_directory(partition: PartitionId) -> String {
     format!("partitions/{partition}")
+}
+
+/// The object's checksum is correct, so an error can only be the end of the object.
+fn unless_ended<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<CollectionsCopy>, D::Error> {
+    Ok(Option::deserialize(deserializer).unwrap_or(None))
 }
 
 fn entry_name(entry: EntryId) -> String {

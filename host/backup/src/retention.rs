@@ -4,6 +4,7 @@ use futures::TryStreamExt as _;
 use stead_model::TimestampMs;
 
 use crate::{
+    collections_copy,
     error::BackupError,
     repository::Repository,
     restore_point::{RestorePoint, partition_directory},
@@ -38,10 +39,23 @@ pub async fn delete_points_before(
             .filter_map(|point| point.partitions.get(&partition))
             .map(|copy| copy.generation.clone())
             .min();
-        let directory = partition_directory(partition);
-        for generation in repository.list(&directory).await?.range(..needed.unwrap_or_default()) {
-            repository.delete_directory(&format!("{directory}/{generation}")).await?;
-        }
+        delete_generations(repository, &partition_directory(partition), needed).await?;
+    }
+    // If the oldest point has no collections, points that weren't read may have the oldest generation.
+    let copies = kept.iter().filter_map(|point| point.collections.as_ref());
+    let needed = copies.map(|copy| copy.generation.clone()).min();
+    let needed = needed.filter(|_| oldest.collections.is_some());
+    delete_generations(repository, collections_copy::DIRECTORY, needed).await
+}
+
+async fn delete_generations(
+    repository: &Repository,
+    directory: &str,
+    before: Option<String>,
+) -> Result<(), BackupError> {
+    let Some(before) = before else { return Ok(()) };
+    for generation in repository.list(directory).await?.range(..before) {
+        repository.delete_directory(&format!("{directory}/{generation}")).await?;
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ use stead_api::{BackupRequest, BackupResponse, Cut, ReplicaRead};
 use stead_model::{EntryId, NodeId, PartitionId, TimestampMs};
 
 use crate::{
+    collections_copy::CollectionsCopy,
     error::BackupError,
     repository::Repository,
     restore_point::{PartitionCopy, RestorePoint, component_path},
@@ -20,6 +21,9 @@ const CUTS_MAX: usize = 4;
 /// a restore.
 const LOG_OBJECTS_MAX: u64 = 10_000;
 const LOG_EXCESS_BYTES_MAX: u64 = 4 << 20;
+/// The new copies of the collections that one point begins, and the parts that it adds to one copy.
+const COLLECTIONS_ATTEMPTS_MAX: usize = 3;
+const COLLECTIONS_PARTS_MAX: usize = 1_000_000;
 
 /// A cluster to read from.
 pub trait BackupSource {
@@ -61,6 +65,12 @@ impl<'a> BackupWriter<'a> {
                 *copy = PartitionCopy::default();
             }
         }
+        if let Some(copy) = next_point.collections.take().filter(|_| !is_full) {
+            next_point.collections = match copy.paths(repository).await {
+                Err(BackupError::LogGap(_)) => None,
+                paths => paths.map(|_| Some(copy))?,
+            };
+        }
         Ok(Self { repository, next_point })
     }
 
@@ -73,7 +83,7 @@ impl<'a> BackupWriter<'a> {
         source: &S,
     ) -> Result<RestorePoint, S::Error> {
         for nth in 0..CUTS_MAX {
-            let cut = self.next_cut(source).await?;
+            let (cut, has_collections) = self.next_cut(source).await?;
             let (repository, time) = (self.repository, self.next_point.time);
             let copies = self.next_point.partitions.iter_mut().zip(cut.partitions.values());
             let updates = copies.map(|((partition, copy), (leader, end))| async move {
@@ -90,6 +100,10 @@ impl<'a> BackupWriter<'a> {
             let reached: Vec<bool> = results.into_iter().collect::<Result<_, _>>()?;
             if !reached.contains(&false) {
                 self.copy_components(source, &cut).await?;
+                // After the cut, so that the copy has each update whose effect the partitions have completed.
+                if has_collections {
+                    self.next_point.collections = Some(self.copy_collections(source).await?);
+                }
                 repository.put(&RestorePoint::path(time), &self.next_point).await?;
                 return Ok(self.next_point.clone());
             }
@@ -97,15 +111,18 @@ impl<'a> BackupWriter<'a> {
         Err(BackupError::LogPurged.into())
     }
 
-    async fn next_cut<S: BackupSource>(&mut self, source: &S) -> Result<Cut, S::Error> {
+    /// Returns the cut, and whether the cluster has collections.
+    async fn next_cut<S: BackupSource>(&mut self, source: &S) -> Result<(Cut, bool), S::Error> {
         let next_point = &mut self.next_point;
         let positions = next_point
             .partitions
             .iter()
             .map(|(partition, copy)| (*partition, copy.last.index))
             .collect();
-        let BackupResponse::Cut(cut) = source.call(BackupRequest::Cut(positions)).await? else {
-            return Err(BackupError::UnexpectedResponse("a cut").into());
+        let (cut, has_collections) = match source.call(BackupRequest::Cut(positions)).await? {
+            BackupResponse::Cut(cut) => (cut, false),
+            BackupResponse::CutWithCollections(cut) => (cut, true),
+            _ => return Err(BackupError::UnexpectedResponse("a cut").into()),
         };
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         if now.abs_diff(Duration::from_millis(cut.time.get())) > CLOCK_SKEW_MAX {
@@ -120,7 +137,32 @@ impl<'a> BackupWriter<'a> {
         for partition in cut.partitions.keys() {
             next_point.partitions.entry(*partition).or_default();
         }
-        Ok(cut)
+        // Collections never end, so a node that knows none is only behind.
+        Ok((cut, has_collections || next_point.collections.is_some()))
+    }
+
+    /// Continues the copy of the previous point, or begins a new copy if the node can't continue it.
+    async fn copy_collections<S: BackupSource>(
+        &self,
+        source: &S,
+    ) -> Result<CollectionsCopy, S::Error> {
+        let RestorePoint { time, collections: earlier, .. } = &self.next_point;
+        let earlier = earlier.clone().filter(|copy| copy.count < LOG_OBJECTS_MAX);
+        let new = (0..COLLECTIONS_ATTEMPTS_MAX).map(|attempt| CollectionsCopy::new(*time, attempt));
+        for mut copy in earlier.into_iter().chain(new) {
+            for _ in 0..COLLECTIONS_PARTS_MAX {
+                let request = BackupRequest::Collections(copy.position.clone());
+                let BackupResponse::Collections(part) = source.call(request).await? else { break };
+                if !part.content.is_empty() {
+                    copy.append(self.repository, *time, &part.content).await?;
+                }
+                copy.position = part.position;
+                if part.is_last {
+                    return Ok(copy);
+                }
+            }
+        }
+        Err(BackupError::CollectionsInterrupted.into())
     }
 
     async fn copy_components<S: BackupSource>(

@@ -102,7 +102,7 @@ async fn restore(
         segment_bytes: config.journal.segment_size.0,
         ..JournalOptions::default()
     };
-    let restore = Restore::begin(&config.node.data, options)?;
+    let mut restore = Restore::begin(&config.node.data, options)?;
     let progress = count_bar(screen, point.partitions.len() as u64, "restoring partitions");
     for hash in &point.components {
         restore
@@ -113,6 +113,12 @@ async fn restore(
     for (partition, copy) in &point.partitions {
         restore_partition(repository, &restore, *partition, copy).await?;
         progress.advance(1);
+    }
+    if let Some(copy) = &point.collections {
+        let mut parts = repository.get_all::<Bytes>(copy.paths(repository).await?);
+        while let Some(part) = parts.try_next().await? {
+            restore.add_to_collections(&part)?;
+        }
     }
     Ok(restore.finish(config.cluster.enabled)?)
 }
