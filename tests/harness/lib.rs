@@ -7,6 +7,7 @@ pub mod cli;
 pub mod client;
 pub mod cluster;
 pub mod cluster_status;
+pub mod collections;
 pub mod copies;
 pub mod environment;
 pub mod exactly_once;

@@ -3,6 +3,7 @@
 //! `STEAD_CLUSTER_ROUNDS` sets the number of faults and of rolling restarts for soaks.
 
 mod bootstrap;
+mod collections;
 mod consumer_groups;
 mod disk_full;
 mod drain;

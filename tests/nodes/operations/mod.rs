@@ -2,6 +2,7 @@
 
 mod backup;
 mod cluster_secret;
+mod collections_backup;
 mod operator_access;
 mod otlp;
 mod privacy;

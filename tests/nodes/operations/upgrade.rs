@@ -12,6 +12,8 @@ use crate::single_node::{
     subscriptions::{deploy_copy, record, subscriptions, wait_for_serials},
 };
 
+const DEPLOY_COLLECTION: [&str; 5] = ["deploy", "--collection", "likes", "--kind", "counter"];
+
 #[tokio::test(flavor = "multi_thread")]
 async fn level_rises_after_the_last_node_and_no_request_fails() {
     let fixture = Fixture::new();
@@ -32,10 +34,15 @@ async fn level_rises_after_the_last_node_and_no_request_fails() {
         assert_eq!(cluster.status(index).await.format_level, old_level);
         cluster.set(index, setting, version);
         restart_under_load(&mut cluster, index, 32).await;
+        if index == 1 && old_level < FormatLevel::COLLECTIONS.0 {
+            let refused = stead(cluster.node(1), &DEPLOY_COLLECTION).await;
+            assert!(refused.stderr.contains("needs format level 6"), "{refused:?}");
+        }
     }
     cluster
         .wait_until(0, "the level rises", |status| status.format_level == FormatLevel::LATEST.0)
         .await;
+    assert_eq!(stead(cluster.node(1), &DEPLOY_COLLECTION).await.exit, 0);
     let backup = stead(
         cluster.node(0),
         &["backup", "--json", &fixture.path().join("backup").to_string_lossy()],
