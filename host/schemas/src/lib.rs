@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 pub mod clients;
+mod collection_paths;
 pub mod compatibility;
 mod definitions;
 pub mod event_fields;

@@ -1,10 +1,10 @@
-//! Describes the HTTP endpoints of types as an OpenAPI 3.1 document.
+//! Describes the HTTP endpoints of types and collections as an OpenAPI 3.1 document.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::{Content, Endpoint, Interface, Shape, definitions::Definitions};
+use crate::{Content, Endpoint, Interface, Shape, collection_paths, definitions::Definitions};
 
 /// The document for some types. `version` identifies their deployed versions.
 #[must_use]
@@ -15,6 +15,7 @@ pub fn document(title: &str, version: &str, types: &[Interface<'_>]) -> Value {
         let operation = route.operation(&mut definitions);
         paths.entry(route.path).or_default().insert(route.method, operation);
     }
+    paths.extend(types.iter().copied().flat_map(collection_paths::paths));
     definitions.schemas.insert("Problem".into(), problem_schema());
     let tags =
         types.iter().map(|of| json!({"name": of.name(), "description": of.description.summary}));
@@ -124,10 +125,6 @@ impl Route<'_> {
 
     fn responses(&self, definitions: &mut Definitions) -> Value {
         let operation = self.endpoint.operation;
-        let problem = |description| {
-            let schema = json!({"$ref": "#/components/schemas/Problem"});
-            json!({"description": description, "content": {"application/problem+json": {"schema": schema}}})
-        };
         let mut responses = BTreeMap::from([
             ("204", json!({"description": "The reply is empty."})),
             (
@@ -197,6 +194,12 @@ fn idempotency_key() -> Value {
         "description": "A command with this key is executed once. A repetition gets the first reply.",
         "schema": {"type": "string"},
     })
+}
+
+/// The response with an error.
+pub(crate) fn problem(description: &str) -> Value {
+    let schema = json!({"$ref": "#/components/schemas/Problem"});
+    json!({"description": description, "content": {"application/problem+json": {"schema": schema}}})
 }
 
 fn problem_schema() -> Value {
