@@ -1,6 +1,6 @@
 //! Server-sent events: a response of the type `text/event-stream`, which stays open for further events.
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use http::{
     HeaderMap, HeaderName, HeaderValue, Response, StatusCode,
     header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE},
 };
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::{problem::Problem, server::Phase};
 
@@ -37,10 +37,27 @@ pub fn is_accepted(headers: &HeaderMap) -> bool {
 /// An event for the client.
 #[derive(Debug, Default)]
 pub struct ServerSentEvent {
+    /// The type of the event, unless it is `message`.
+    pub name: Option<&'static str>,
     /// What the client sends in the header `Last-Event-ID` when it connects again.
     pub id: Option<String>,
     /// JSON in one line. Without it, the client only stores the id.
     pub data: Option<Bytes>,
+}
+
+/// Admits a client that follows `what`.
+///
+/// # Errors
+/// `503` if there are too many.
+pub fn follower_permit(
+    followers: &Arc<Semaphore>,
+    what: &str,
+) -> Result<OwnedSemaphorePermit, Problem> {
+    Arc::clone(followers).try_acquire_owned().map_err(|_| {
+        let detail = format!("too many clients follow {what} on this node");
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-followers", detail)
+            .retry_after_ms(RECONNECT_DELAY_MS)
+    })
 }
 
 /// Responds with events, until they end, a problem occurs, or the server stops.
@@ -58,10 +75,11 @@ pub fn response(
             () = tokio::time::sleep(HEARTBEAT_INTERVAL) => None,
         };
         let (parts, is_end): (Vec<Bytes>, _) = match event {
-            Some(Ok(ServerSentEvent { id, data })) => {
+            Some(Ok(ServerSentEvent { name, id, data })) => {
+                let name = name.map(|name| Bytes::from(format!("event: {name}\n")));
                 let id = id.map(|id| Bytes::from(format!("id: {id}\n")));
                 let data = data.map(|json| [Bytes::from("data: "), json, "\n".into()]);
-                let lines = id.into_iter().chain(data.into_iter().flatten());
+                let lines = name.into_iter().chain(id).chain(data.into_iter().flatten());
                 (lines.chain([Bytes::from("\n")]).collect(), false)
             }
             Some(Err(problem)) => (vec![problem_event(&problem).into()], true),

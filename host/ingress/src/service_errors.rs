@@ -2,8 +2,8 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::StatusCode;
-use stead_api::{CallError, ClusterChangeError, DeployError, ViewError};
-use stead_model::{Rejection, RequestId};
+use stead_api::{CallError, ClusterChangeError, CollectionError, DeployError, ViewError};
+use stead_model::{EntityType, Rejection, RequestId};
 
 use crate::{json, problem::Problem};
 
@@ -180,6 +180,49 @@ pub fn view_problem(error: ViewError) -> Problem {
                 .retry_after_ms(RETRY_AFTER_MS)
         }
     }
+}
+
+/// The problem for a failed request to a collection.
+#[must_use]
+pub fn collection_problem(error: CollectionError) -> Problem {
+    let text = error.to_string();
+    match error {
+        CollectionError::UnknownCollection(_) => {
+            Problem::new(StatusCode::NOT_FOUND, "unknown-collection", text)
+        }
+        CollectionError::Invalid(_) => Problem::bad_request("request-refused", text),
+        CollectionError::Limit(_) => Problem::new(StatusCode::CONFLICT, "limit-reached", text),
+        CollectionError::Memory(_) => {
+            Problem::new(StatusCode::INSUFFICIENT_STORAGE, "collections-full", text)
+                .retry_after_ms(RETRY_AFTER_MS)
+        }
+        CollectionError::KeyReused(_) => {
+            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "idempotency-key-reused", text)
+        }
+        CollectionError::Unavailable(_) => {
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", text)
+                .retry_after_ms(RETRY_AFTER_MS)
+        }
+        CollectionError::Unconfirmed(_) => {
+            Problem::new(StatusCode::GATEWAY_TIMEOUT, "outcome-unknown", text)
+        }
+    }
+}
+
+/// `404` for a name that is not that of a collection, with a list of those that are.
+#[must_use]
+pub fn unknown_collection_problem(detail: String, known: &[String]) -> Problem {
+    let known = known.get(..KNOWN_NAMES_MAX).unwrap_or(known);
+    Problem::new(StatusCode::NOT_FOUND, "unknown-collection", detail).with("known", known)
+}
+
+/// `404` for a request that takes a collection for an entity type.
+#[must_use]
+pub fn no_entities_problem(name: &EntityType) -> Problem {
+    let detail = format!(
+        "{name} is a collection, which has no entities; use /collections/{name}/KEY on the ingress, or `stead collections`"
+    );
+    Problem::new(StatusCode::NOT_FOUND, "unknown-type", detail)
 }
 
 /// The problem for a change to the cluster that was not made.

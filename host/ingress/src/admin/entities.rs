@@ -47,6 +47,7 @@ pub async fn list(
     PathType(entity_type): PathType,
     QueryParameters(page): QueryParameters<Page>,
 ) -> AdminResult<Json<EntityList>> {
+    admin.check_has_entities(&entity_type)?;
     let limit = page.limit.unwrap_or(PAGE_SIZE_DEFAULT).clamp(1, PAGE_SIZE_MAX);
     // One id more than requested shows whether there is a next page.
     let found = admin.service.entities(entity_type, page.after, limit + 1).await;

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use stead_api::{CallError, DeployError};
 use stead_model::{Address, EntityId, EntityType, NodeId, ViewName};
 
-use super::AdminInner;
+use super::{AdminInner, AdminState};
 use crate::{
     percent::{self, PercentError},
     problem::Problem,
@@ -44,11 +44,12 @@ impl<S: Send + Sync> FromRequestParts<S> for PathType {
     }
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for PathAddress {
+impl FromRequestParts<AdminState> for PathAddress {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
         let PathType(entity_type) = PathType::from_request_parts(parts, state).await?;
+        state.check_has_entities(&entity_type)?;
         let text = path_parameter(parts, state, "id").await?;
         let id = EntityId::new(&text)
             .map_err(|error| Problem::bad_request("malformed-id", error.to_string()))?;
@@ -127,6 +128,15 @@ pub async fn read_json<T: DeserializeOwned>(
 }
 
 impl AdminInner {
+    /// Refuses the name of a collection.
+    pub fn check_has_entities(&self, name: &EntityType) -> AdminResult<()> {
+        let types = self.service.types();
+        match types.iter().any(|one| one.is_collection() && one.manifest.entity_type == *name) {
+            true => Err(service_errors::no_entities_problem(name)),
+            false => Ok(()),
+        }
+    }
+
     /// The problem for a failed call.
     pub fn call_problem(&self, error: CallError) -> Problem {
         service_errors::call_problem(error, &self.type_names())

@@ -10,6 +10,7 @@ mod access;
 mod audit;
 mod backup;
 mod cluster;
+mod collections;
 mod components;
 mod dead_letters;
 mod entities;
@@ -17,6 +18,7 @@ mod event_stream;
 mod events;
 mod extract;
 mod feeds;
+mod hidden_routes;
 mod openapi;
 mod reader_warnings;
 mod snapshots;
@@ -138,6 +140,7 @@ fn routes(service: Arc<dyn Service>) -> AdminRoutes {
         .merge(dead_letters::routes())
         .merge(subscriptions::routes())
         .merge(views::routes())
+        .merge(collections::routes())
         .merge(openapi::routes())
 }
 

@@ -16,6 +16,7 @@ use utoipa::ToSchema;
 use super::{
     AdminInner, AdminRoutes, AdminState,
     extract::{AdminResult, PathType, read_json},
+    hidden_routes,
     reader_warnings::Types,
 };
 use crate::{check_routes, problem::Problem, routes::routes, service_errors};
@@ -102,7 +103,7 @@ pub async fn deploy(
 struct ChangedType {
     #[serde(flatten)]
     deployed: Arc<DeployedType>,
-    /// Present if readers of events don't fit the type.
+    /// Present if readers of events don't fit the type, or if a collection hides a route.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }
@@ -112,8 +113,9 @@ fn with_warnings(
     previous: Option<&DeployedType>,
     deployed: Arc<DeployedType>,
 ) -> Json<Value> {
-    let warnings =
-        Types(&admin.service.types()).check_deployment(previous, &deployed, &admin.service.views());
+    let types = admin.service.types();
+    let mut warnings = Types(&types).check_deployment(previous, &deployed, &admin.service.views());
+    warnings.extend(hidden_routes::warnings(&types, &deployed));
     Json(json!(ChangedType { deployed, warnings }))
 }
 

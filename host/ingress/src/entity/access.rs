@@ -21,6 +21,10 @@ pub enum SharedData {
     /// Public events, or the events of a consumer group.
     Events(EntityType),
     View(ViewName),
+    /// Any keys of a collection.
+    Collection(EntityType),
+    /// A key whose name the caller knows. It needs no scope.
+    CollectionKey(EntityType),
 }
 
 /// Verifies the caller's token. `None` if the type needs none.
@@ -67,7 +71,10 @@ impl SharedData {
     /// Checks that the caller has the `read-scope` of each type that the data comes from.
     pub async fn authorize(&self, ingress: &Ingress, token: Option<&str>) -> Result<(), Problem> {
         let sources = match self {
-            Self::Events(entity_type) => vec![entity_type.clone()],
+            Self::Events(name) | Self::Collection(name) => vec![name.clone()],
+            Self::CollectionKey(name) => {
+                return authenticate_reader(ingress, name, token).await.map(drop);
+            }
             Self::View(view) => {
                 ingress.service.view_sources(view).map_err(service_errors::view_problem)?
             }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderName, StatusCode, header::CONTENT_TYPE};
 use stead_model::{RequestId, TraceContext, media_type};
 
-use super::type_entry::OperationEntry;
 use crate::{
     content_encoding::{self, ContentEncoding},
     problem::Problem,
@@ -55,21 +54,20 @@ pub fn timeout(headers: &HeaderMap, deadline_ms_max: u64) -> Result<Duration, Pr
     }
 }
 
-/// Checks that the body has the content type that the operation takes.
-pub fn check_content(headers: &HeaderMap, operation: &OperationEntry) -> Result<(), Problem> {
+/// Checks that the body has the content type that the operation `name` takes. If `wanted` is empty, any type fits.
+pub fn check_content(headers: &HeaderMap, name: &str, wanted: &str) -> Result<(), Problem> {
     // An entity may take any bytes, so nothing else would notice an unknown encoding.
     if ContentEncoding::of(headers) == ContentEncoding::Unknown {
         return Err(content_encoding::unsupported());
     }
     let Some(value) = headers.get(CONTENT_TYPE) else { return Ok(()) };
-    if operation.request_type.is_empty()
-        || value.as_bytes() == operation.request_type.as_bytes()
-        || value.to_str().is_ok_and(|text| media_type(text) == operation.request_type)
+    if wanted.is_empty()
+        || value.as_bytes() == wanted.as_bytes()
+        || value.to_str().is_ok_and(|text| &*media_type(text) == wanted)
     {
         return Ok(());
     }
     let given: String = String::from_utf8_lossy(value.as_bytes()).chars().take(80).collect();
-    let (name, wanted) = (&operation.name, &operation.request_type);
     Err(Problem::new(
         StatusCode::UNSUPPORTED_MEDIA_TYPE,
         "unsupported-content-type",

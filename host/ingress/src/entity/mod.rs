@@ -1,8 +1,8 @@
 //! The entity endpoints: commands and queries, at `/entities/…` and at custom routes.
 //!
 //! Queries of views are at `/views/…`, see [`view_queries`], and events at `/events/…`, see [`public_events`].
-//! [`consumer_groups`] serves `/consumer-groups/…`. [`grpc`] and [`mcp`] are other protocols for the same commands and
-//! queries, and [`openapi`] describes them.
+//! [`consumer_groups`] serves `/consumer-groups/…`, and [`collections`] serves `/collections/…`. [`grpc`] and [`mcp`] are
+//! other protocols for the same commands and queries, and [`openapi`] describes them.
 //!
 //! [`request`] handles a request: it resolves the [`target`], checks the [`headers`], reads the
 //! body, builds the [`argument`] and calls the service. The [`type_table`] caches what depends
@@ -11,6 +11,7 @@
 
 mod access;
 mod argument;
+mod collections;
 mod consumer_groups;
 mod custom_routes;
 mod deferred;
@@ -94,8 +95,9 @@ fn serve<'a>(
 /// Keeps the clients of streams from giving up.
 fn respond_while_starting(request: &Request<Incoming>) -> Option<Response<IngressBody>> {
     let path = request.uri().path();
-    let is_stream =
-        view_queries::query_path(path).is_some() || public_events::type_in_path(path).is_some();
+    let is_stream = view_queries::query_path(path).is_some()
+        || public_events::type_in_path(path).is_some()
+        || path.starts_with(collections::PREFIX);
     is_stream.then(|| reconnection(server::starting(), request).ok()).flatten()
 }
 
@@ -117,9 +119,9 @@ struct Ingress {
     body_budget: Arc<BodyBudget>,
     options: IngressOptions,
     phase: watch::Receiver<Phase>,
-    /// Limits the clients that follow queries, so that connections remain for others.
+    /// Limits the clients that follow queries or keys, so that connections remain for others.
     followers: Arc<Semaphore>,
-    /// Limits the clients that follow events.
+    /// Limits the clients that follow events or whole collections.
     event_followers: Arc<Semaphore>,
     recent_events: public_events::RecentEventsByType,
     /// Limits the reads for clients that follow events and are behind.
@@ -186,6 +188,8 @@ impl Handler for Ingress {
             public_events::follow(&self, &request, entity_type)
                 .await
                 .or_else(|problem| reconnection(problem, &request))
+        } else if let Some(found) = collections::find(&self, path) {
+            Box::pin(collections::handle(&self, request, found)).await
         } else if path.starts_with(consumer_groups::PREFIX) {
             Box::pin(consumer_groups::handle(&self, request)).await
         } else if path.trim_end_matches('/') == mcp::PATH {

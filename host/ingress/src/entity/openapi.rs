@@ -39,7 +39,8 @@ pub fn handle(
             table.openapi.get_or_init(|| document("Stead", &table.entries().collect::<Vec<_>>()))
         }
         Some(name) => {
-            let entry = target::find_type(&table, name)?;
+            let entry =
+                table.collection(name).map_or_else(|| target::find_type(&table, name), Ok)?;
             entry.openapi.get_or_init(|| document(name, &[entry]))
         }
     };

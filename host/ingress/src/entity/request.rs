@@ -32,7 +32,7 @@ use crate::{
 /// The entity's last sequence number after a command.
 const SEQUENCE: HeaderName = HeaderName::from_static("stead-sequence");
 /// `true` if the reply was recorded for an earlier request with the same idempotency key.
-const REPLAYED: HeaderName = HeaderName::from_static("stead-replayed");
+pub const REPLAYED: HeaderName = HeaderName::from_static("stead-replayed");
 /// The ingress address of the node that leads the entity, if that is another node.
 const LEADER: HeaderName = HeaderName::from_static("stead-leader");
 
@@ -96,7 +96,7 @@ async fn call_entity(
     let limits = &ingress.options.requests;
     let deadline = received_at + headers::timeout(&head.headers, limits.deadline_ms_max)?;
     if !body.is_end_stream() {
-        headers::check_content(&head.headers, operation)?;
+        headers::check_content(&head.headers, &operation.name, &operation.request_type)?;
     }
     let caller_key = match operation.kind {
         OperationKind::Command => headers::request_id(&head.headers)?,
@@ -264,7 +264,8 @@ fn command_response(operation: &OperationEntry, reply: CommandReply) -> Response
     response
 }
 
-fn options_response(methods: &str) -> Response<Full<Bytes>> {
+/// The response to `OPTIONS`.
+pub fn options_response(methods: &str) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::default());
     *response.status_mut() = StatusCode::NO_CONTENT;
     if let Ok(methods) = HeaderValue::from_str(methods) {

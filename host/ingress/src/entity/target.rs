@@ -65,6 +65,9 @@ fn resolve_standard_route<'a>(
     let (Some(entity_type), Some(id), Some(name), None) =
         (segments.next(), segments.next(), segments.next(), segments.next())
     else {
+        if let Some(entry) = rest.split('/').next().and_then(|name| table.collection(name)) {
+            return Err(service_errors::no_entities_problem(&entry.entity_type));
+        }
         return Err(unknown_route(
             table,
             "the path is /entities/TYPE/ID/NAME; a slash in an id is %2F",
@@ -151,14 +154,21 @@ fn resolve_custom_route<'a>(
     Ok(Target::Operation { address, operation, fields })
 }
 
+/// Finds a type that has entities.
 pub(super) fn find_type<'a>(
     table: &'a TypeTable,
     name: &str,
 ) -> Result<&'a Arc<TypeEntry>, Problem> {
-    table.entity_type(name).ok_or_else(|| {
-        let text = format!("no entity type {:?} is deployed", truncate(name));
-        service_errors::unknown_type_problem(text, &table.type_names)
-    })
+    match table.entity_type(name) {
+        Some(entry) if entry.deployed.is_collection() => {
+            Err(service_errors::no_entities_problem(&entry.entity_type))
+        }
+        Some(entry) => Ok(entry),
+        None => {
+            let text = format!("no entity type {:?} is deployed", truncate(name));
+            Err(service_errors::unknown_type_problem(text, &table.type_names))
+        }
+    }
 }
 
 fn find_operation<'a>(
@@ -202,7 +212,7 @@ fn uri_too_long(detail: String) -> Problem {
     Problem::new(StatusCode::URI_TOO_LONG, "uri-too-long", detail)
 }
 
-fn wrong_method(detail: String, allowed_methods: &str) -> Problem {
+pub(super) fn wrong_method(detail: String, allowed_methods: &str) -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", detail)
         .allow(allowed_methods)
 }
@@ -215,6 +225,6 @@ fn unknown_route(table: &TypeTable, detail: &str) -> Problem {
 }
 
 /// Shortens a caller's text for an error message.
-fn truncate(text: &str) -> String {
+pub(super) fn truncate(text: &str) -> String {
     text.chars().take(80).collect()
 }

@@ -27,9 +27,9 @@ pub struct Call<'a> {
 /// Finds a deployed type.
 pub fn find_type(ingress: &Ingress, name: &str) -> Result<Arc<TypeEntry>, Problem> {
     let table = ingress.type_table.get(ingress.service.types());
-    match table.entity_type(name) {
-        Some(entry) => Ok(Arc::clone(entry)),
-        None => target::find_type(&*reload_types(ingress, &table)?, name).cloned(),
+    match target::find_type(&table, name) {
+        Ok(entry) => Ok(Arc::clone(entry)),
+        Err(_) => target::find_type(&*reload_types(ingress, &table)?, name).cloned(),
     }
 }
 

@@ -22,21 +22,29 @@ pub struct TypeTable {
     types: HashMap<Box<str>, Arc<TypeEntry>>,
     /// The types' custom routes.
     pub custom_routes: CustomRoutes,
-    /// The types' names, to be listed in the response to an unknown type.
+    /// The names of the types that have entities, in order.
     pub type_names: Vec<String>,
+    /// The names of the collections, in order.
+    pub collection_names: Vec<String>,
     /// The OpenAPI document of all types, built on first use.
     pub openapi: OnceLock<Bytes>,
 }
 
 impl TypeTable {
-    /// Finds a type by name.
+    /// Finds a type or a collection by name.
     pub fn entity_type(&self, name: &str) -> Option<&Arc<TypeEntry>> {
         self.types.get(name)
     }
 
-    /// All types, in the order of their names.
+    /// Finds a collection by name.
+    pub fn collection(&self, name: &str) -> Option<&Arc<TypeEntry>> {
+        self.types.get(name).filter(|entry| entry.deployed.is_collection())
+    }
+
+    /// All types in the order of their names, and then the collections.
     pub fn entries(&self) -> impl Iterator<Item = &TypeEntry> {
-        self.type_names.iter().filter_map(|name| self.entity_type(name).map(AsRef::as_ref))
+        let names = self.type_names.iter().chain(&self.collection_names);
+        names.filter_map(|name| self.entity_type(name).map(AsRef::as_ref))
     }
 
     /// Builds the table. Entries of unchanged types are reused from `previous`, because parsing
@@ -57,10 +65,15 @@ impl TypeTable {
         }) {
             custom_routes.add(entry, &deployed.manifest);
         }
-        let mut type_names: Vec<String> =
-            source.iter().map(|deployed| deployed.manifest.entity_type.to_string()).collect();
-        type_names.sort_unstable();
-        Self { source: Some(source), types, custom_routes, type_names, openapi: OnceLock::new() }
+        let [type_names, collection_names] = [false, true].map(|is_collection| {
+            let chosen = source.iter().filter(|deployed| deployed.is_collection() == is_collection);
+            let mut names: Vec<_> =
+                chosen.map(|deployed| deployed.manifest.entity_type.to_string()).collect();
+            names.sort_unstable();
+            names
+        });
+        let (source, openapi) = (Some(source), OnceLock::new());
+        Self { source, types, custom_routes, type_names, collection_names, openapi }
     }
 }
 

@@ -75,17 +75,13 @@ async fn follow(
     headers: &http::HeaderMap,
     query: LiveQuery,
 ) -> Result<Response<IngressBody>, Problem> {
-    let permit = Arc::clone(&ingress.followers).try_acquire_owned().map_err(|_| {
-        let detail = "too many clients follow queries on this node";
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-followers", detail)
-            .retry_after_ms(1_000)
-    })?;
+    let permit = server_sent_events::follower_permit(&ingress.followers, "queries")?;
     let data = SharedData::View(query.view.clone());
     let rows = ingress.service.follow_view(query).await.map_err(service_errors::view_problem)?;
     let rows = rows.map(move |rows| {
         // Held until the client leaves.
         let _ = &permit;
-        rows.map(|rows| ServerSentEvent { id: None, data: Some(rows) })
+        rows.map(|rows| ServerSentEvent { data: Some(rows), ..Default::default() })
             .map_err(service_errors::view_problem)
     });
     let response = server_sent_events::response(

@@ -16,7 +16,10 @@ use prometheus_client::{
     },
     registry::Registry,
 };
-use stead_api::{ClusterStatus, NodeLiveness, NodeStatus, Service, SubscriptionReport, ViewStatus};
+use stead_api::{
+    ClusterStatus, CollectionsStatus, NodeLiveness, NodeStatus, Service, SubscriptionReport,
+    ViewStatus,
+};
 use tokio::time::timeout;
 
 use super::request_metrics;
@@ -41,6 +44,7 @@ pub async fn scrape(State(service): State<Arc<dyn Service>>) -> impl IntoRespons
     request_metrics::register(&mut metrics.0);
     metrics.add_node(&service.node_status());
     metrics.add_views(&service.views());
+    metrics.add_collections(&service.collections_status());
     if let Ok(cluster) = cluster {
         metrics.add_cluster(&cluster);
     }
@@ -176,6 +180,47 @@ impl Metrics {
             events.get_or_create(&labels).set(view.events as f64);
             failed.get_or_create(&labels).set(view.failed_entities as f64);
         }
+    }
+
+    fn add_collections(&mut self, status: &CollectionsStatus) {
+        let keys = self.gauges("collection_keys", "Keys in the node's copy of the collection");
+        let bytes = self.gauges("collection_bytes", "Approximate memory of the collection");
+        for collection in &status.collections {
+            let labels = [("collection", collection.name.clone())];
+            keys.get_or_create(&labels).set(collection.keys as f64);
+            bytes.get_or_create(&labels).set(collection.bytes as f64);
+        }
+        let lags = self.gauges("collections_member_lag_updates", "Updates that another node lacks");
+        let absences =
+            self.gauges("collections_member_absent_seconds", "Time that the cleanup has waited");
+        for member in status.members.iter().filter(|member| !member.is_self) {
+            let labels = [("node", member.node.clone())];
+            if let Some(lag) = member.lag_updates {
+                lags.get_or_create(&labels).set(lag as f64);
+            }
+            absences.get_or_create(&labels).set(member.absent_ms as f64 / 1e3);
+        }
+        let is_ready = status.problem.is_none();
+        self.gauge("collections_ready", "1 if the node serves collections", is_ready.into());
+        self.gauge("collections_memory_bytes", "Memory of all collections", status.bytes);
+        self.gauge("collections_memory_max_bytes", "Limit of that memory", status.bytes_max);
+        self.gauge("collections_request_records", "Remembered requests", status.request_records);
+        self.gauge("collections_writers", "Processes that are not cleaned up", status.writers);
+        self.gauge(
+            "collections_unsent_updates",
+            "Updates that no majority has",
+            status.unsent_updates,
+        );
+        self.seconds(
+            "collections_unsent_age_seconds",
+            "Age of the oldest unsent update",
+            status.unsent_age_ms,
+        );
+        self.counter(
+            "collections_lost_updates",
+            "Unsent updates that a long absence has cost",
+            status.lost_updates,
+        );
     }
 
     fn counter(&mut self, name: &str, help: &str, value: u64) {

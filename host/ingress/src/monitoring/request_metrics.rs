@@ -1,4 +1,6 @@
 //! The durations of the commands and queries that this process has received.
+//!
+//! The updates of a collection count as commands, and its reads as queries.
 
 use std::{fmt, sync::LazyLock, time::Duration};
 

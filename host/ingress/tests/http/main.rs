@@ -10,6 +10,7 @@ mod admin;
 mod arguments;
 mod bodies;
 mod browsers;
+mod collections;
 mod connections;
 mod deferred;
 mod deployments;

@@ -6,12 +6,13 @@ use serde_json::{Value, json};
 use stead_auth::{OperatorToken, Role, Secret};
 use stead_ingress::AdminOptions;
 
-use crate::support::{FakeService, Server, get, send};
+use crate::support::{FakeService, Server, cart, collection, get, send};
 
 const METHODS: [&str; 4] = ["GET", "PUT", "POST", "DELETE"];
 
 async fn start(options: AdminOptions) -> (Server, Value) {
     let service = FakeService::new();
+    service.set_types(vec![cart(), collection("likes", json!({"kind": "counter"}))]);
     service.record("cart/1", "item-added", b"{}");
     service.record("cart/1", "imported", b"a,b");
     service.put_snapshot("cart/1", b"\0");
@@ -31,6 +32,7 @@ fn operations(document: &Value) -> impl Iterator<Item = (&str, &str, &Value)> {
 fn example(path: &str) -> String {
     let node = "ab".repeat(16);
     let segments = path.split('/').map(|segment| match segment {
+        "{type}" if path.starts_with("/collections/") => "likes",
         "{type}" => "cart",
         "{node}" => &node,
         "{view}" => "rows",

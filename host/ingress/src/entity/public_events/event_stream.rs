@@ -88,7 +88,8 @@ impl EventStream {
         loop {
             if let Some((event, cursor)) = self.page.pop_front().zip(self.cursors.back()) {
                 self.sent.advance(cursor.partition, event.position);
-                return Ok(ServerSentEvent { id: Some(self.id()), data: Some(event.cloud_event) });
+                let (id, data) = (Some(self.id()), Some(event.cloud_event));
+                return Ok(ServerSentEvent { name: None, id, data });
             }
             // The page may have ended with events that the client doesn't get.
             if let Some(cursor) = self.cursors.back() {

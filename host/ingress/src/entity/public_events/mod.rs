@@ -63,11 +63,7 @@ pub async fn follow<B>(
     let entity_type: EntityType = entity_type.ok_or_else(|| no_public_events(&name))?;
     let data = SharedData::Events(entity_type.clone());
     data.authorize(ingress, bearer_token::find(request.headers())).await?;
-    let permit = Arc::clone(&ingress.event_followers).try_acquire_owned().map_err(|_| {
-        let detail = "too many clients follow events on this node";
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-followers", detail)
-            .retry_after_ms(1_000)
-    })?;
+    let permit = server_sent_events::follower_permit(&ingress.event_followers, "events")?;
     let feed = feed_of(service, &entity_type);
     let cursor = start(ingress, &feed, request).await?;
     let recent = ingress.recent_events.subscribe(&feed, &entity_type);
@@ -75,7 +71,7 @@ pub async fn follow<B>(
     let event_stream =
         EventStream::new(Arc::clone(service), feed, entity_type, recent, feed_reads, &cursor);
     // Otherwise, a client that is disconnected before the first event would miss it.
-    let first = ServerSentEvent { id: Some(event_stream.id()), data: None };
+    let first = ServerSentEvent { id: Some(event_stream.id()), ..Default::default() };
     let rest = stream::unfold(event_stream, |mut event_stream| async {
         Some((event_stream.next_event().await, event_stream))
     });

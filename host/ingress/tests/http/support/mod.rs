@@ -5,5 +5,5 @@ mod fake_service;
 mod server;
 
 pub use client::{Client, Response, get, post, send};
-pub use fake_service::{FakeService, cart, deployed, echo, operation};
+pub use fake_service::{FakeService, cart, collection, deployed, echo, operation};
 pub use server::Server;

@@ -2,6 +2,7 @@
 
 mod calls;
 mod cluster;
+mod collections;
 mod entities;
 mod readers;
 mod types;
@@ -38,6 +39,7 @@ struct Inner {
     queries: Mutex<Vec<Query>>,
     events: watch::Sender<BTreeMap<String, Vec<StoredEvent>>>,
     snapshots: Mutex<BTreeMap<String, EntitySnapshot>>,
+    collections: collections::Collections,
     ready: Mutex<bool>,
     types_synced: Mutex<bool>,
     other_leader: Mutex<Option<SocketAddr>>,
@@ -67,6 +69,7 @@ impl FakeService {
             queries: Mutex::default(),
             events: watch::Sender::default(),
             snapshots: Mutex::default(),
+            collections: Default::default(),
             ready: Mutex::new(true),
             types_synced: Mutex::new(true),
             other_leader: Mutex::default(),
@@ -195,6 +198,12 @@ pub fn deployed(manifest: serde_json::Value, description: Description) -> Arc<De
         deployed_at: TimestampMs(1),
         description,
     })
+}
+
+/// A deployed collection with this table `[collection]`.
+pub fn collection(name: &str, settings: serde_json::Value) -> Arc<DeployedType> {
+    let manifest = serde_json::json!({"type": name, "collection": settings});
+    deployed(manifest, stead_model::collection::description())
 }
 
 /// The type `cart`, with various commands, queries, events and custom routes.

@@ -57,7 +57,10 @@ impl TypeService for FakeService {
             }
             let manifest = serde_json::to_value(manifest).expect("JSON");
             let new = deployed(manifest, cart().description.clone());
-            self.set_types(vec![cart(), Arc::clone(&new)]);
+            let mut types = self.types().to_vec();
+            types.retain(|other| other.manifest.entity_type != new.manifest.entity_type);
+            types.push(Arc::clone(&new));
+            self.set_types(types);
             Ok(new)
         })
     }
