@@ -18,6 +18,7 @@ INDEXES = ("README.md", "docs/internals/README.md")
 MANIFEST_TYPES = {
     "manifest": ("Manifest", "SnapshotPolicy", "Retention", "Route"),
     "authentication": ("Authentication",),
+    "collection": ("CollectionSettings",),
     "destinations/subscriber": ("Subscription",),
     "destinations/webhook": ("Webhook",),
     "destinations/consumer_group": ("ConsumerGroup",),

@@ -104,7 +104,7 @@ impl Problem {
     fn exit_code(&self) -> ExitCode {
         match self.kind() {
             "rejected" => return ExitCode::Rejected,
-            "deadline-passed" | "disk-full" => return ExitCode::Unavailable,
+            "deadline-passed" | "disk-full" | "collections-full" => return ExitCode::Unavailable,
             "entity-failed" | "replay-failed" => return ExitCode::GuestFailed,
             _ => {}
         }
@@ -199,6 +199,7 @@ mod tests {
             (429, "mailbox-full", ExitCode::Unavailable),
             (503, "unavailable", ExitCode::Unavailable),
             (507, "disk-full", ExitCode::Unavailable),
+            (507, "collections-full", ExitCode::Unavailable),
             (504, "deadline-passed", ExitCode::Unavailable),
             (504, "query-timeout", ExitCode::Failed),
             (504, "outcome-unknown", ExitCode::OutcomeUnknown),

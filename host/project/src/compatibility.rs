@@ -51,19 +51,9 @@ pub async fn breaking_changes(
 ) -> Result<Vec<String>, CliError> {
     let readable = ReadableEvents::new(new.description);
     let Some(DeployedType { manifest, description, .. }) = deployed else {
-        return match fetch_versions(admin, &new.manifest.entity_type).await {
-            Ok(versions) => {
-                let was_protected = versions.last().is_some_and(|last| last.has_authentication);
-                if was_protected && new.manifest.authentication.is_none() {
-                    screen.warning(format_args!(
-                        "{} had authentication before it was undeployed; now anyone can call it",
-                        new.name()
-                    ));
-                }
-                unreadable_events(admin, new.name(), &readable, &[], screen).await
-            }
-            Err(error) if error.exit_code == ExitCode::NotFound => Ok(Vec::new()),
-            Err(error) => Err(error),
+        return match was_deployed(admin, new, screen).await? {
+            true => unreadable_events(admin, new.name(), &readable, &[], screen).await,
+            false => Ok(Vec::new()),
         };
     };
     let mut changes = find_caller_conflicts(Interface { manifest, description }, new);
@@ -82,6 +72,26 @@ pub async fn breaking_changes(
         changes.extend(unreadable);
     }
     Ok(changes)
+}
+
+/// Whether a name that is not deployed has earlier versions. Warns if their data loses its authentication.
+pub async fn was_deployed(
+    admin: &Client,
+    new: Interface<'_>,
+    screen: &Screen,
+) -> Result<bool, CliError> {
+    let versions = match fetch_versions(admin, &new.manifest.entity_type).await {
+        Err(error) if error.exit_code == ExitCode::NotFound => return Ok(false),
+        versions => versions?,
+    };
+    let was_protected = versions.last().is_some_and(|last| last.has_authentication);
+    if was_protected && new.manifest.authentication.is_none() {
+        screen.warning(format_args!(
+            "{} had authentication before it was undeployed; now anyone can call it",
+            new.name()
+        ));
+    }
+    Ok(true)
 }
 
 /// Describes the first unreadable event of each kind. If the time is up, the `conflicts` of the schemas count, too.

@@ -6,11 +6,14 @@ use http::{HeaderValue, Method};
 use serde_json::{Value, json};
 use stead_api::{ComponentInfo, DeployedType};
 use stead_client::{Client, Request, Response, type_path};
-use stead_model::{Manifest, topic};
+use stead_model::{Manifest, collection, topic};
 use stead_schemas::{Interface, compatibility::find_caller_conflicts};
 use stead_terminal::{CliError, ExitCode, Screen, bytes_bar, escape_controls, spinner};
 
-use crate::{Component, compatibility::breaking_changes};
+use crate::{
+    Component,
+    compatibility::{breaking_changes, was_deployed},
+};
 
 /// The minimum timeout of a deployment: the node compiles the component meanwhile.
 pub const DEPLOY_TIMEOUT_MIN: Duration = Duration::from_secs(660);
@@ -65,10 +68,13 @@ pub async fn deploy(
     };
     let uploaded = upload(admin, component, screen).await?;
     let new = Interface { manifest, description: &uploaded.description };
-    // The node never replaces a topic by an entity type or the reverse, and gives a better reason.
+    // The node never replaces a topic, a collection or an entity type by one of the others, and gives a better reason.
     let is_topic = component.bytes == topic::COMPONENT;
+    let is_collection = component.bytes == collection::COMPONENT;
     let changes = match &previous {
-        Some(previous) if previous.is_topic() != is_topic => Ok(Vec::new()),
+        Some(old) if (old.is_topic(), old.is_collection()) != (is_topic, is_collection) => {
+            Ok(Vec::new())
+        }
         Some(DeployedType { manifest, description, .. }) if is_topic => {
             // Scripts deploy topics without `--force`, so only the loss of authentication needs it.
             let conflicts = find_caller_conflicts(Interface { manifest, description }, new);
@@ -80,6 +86,7 @@ pub async fn deploy(
             }
         }
         None if is_topic => Ok(Vec::new()),
+        None if is_collection => was_deployed(admin, new, screen).await.map(|_| Vec::new()),
         _ => breaking_changes(admin, previous.as_ref(), new, screen).await,
     };
     let breaking_changes = match changes {

@@ -47,31 +47,23 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     if let Some(deadline_ms) = args.deadline_ms {
         request = request.header(DEADLINE_MS, HeaderValue::from(deadline_ms));
     }
-    let key = idempotency_key(args)?;
-    if let Some(key) = &key {
-        let value = HeaderValue::from_str(key)
-            .map_err(|_| CliError::usage(format!("invalid idempotency key {key:?}")))?;
-        request = request.header(HeaderName::from_static("idempotency-key"), value);
-    }
+    let key = idempotency_key(args.key.as_deref(), args.retry)?;
+    let request = with_idempotency_key(request, key.as_deref())?;
     let sent =
         send_with_retries(&session.ingress, &action, &request, args.retry, &session.screen).await;
-    let response = sent.map_err(|error| match key {
-        // The node's own errors name the key.
-        Some(key) if error.exit_code == ExitCode::OutcomeUnknown && error.problem.is_none() => {
-            error.hint(format!("to learn the outcome, repeat the call with --key {key}"))
-        }
-        _ if error.problem_code() == Some("method-not-allowed") => {
+    let response = sent.map_err(|error| match error.problem_code() {
+        Some("method-not-allowed") => {
             error.hint(format!("or: stead query {} {}", args.address, args.command))
         }
-        _ => error,
+        _ => naming_key(error, key.as_deref()),
     })?;
     print_reply(&session.screen, &response)
 }
 
 /// The key of `--key`, or a generated one if the command may be retried. All attempts must
 /// have the same key, and a lost response can't tell the id that the node generated.
-fn idempotency_key(args: &Args) -> Result<Option<String>, CliError> {
-    let key = match (&args.key, args.retry) {
+pub fn idempotency_key(key: Option<&str>, retries: u32) -> Result<Option<String>, CliError> {
+    let key = match (key, retries) {
         (Some(key), _) => {
             RequestId::parse(key).map_err(|error| CliError::usage(error.to_string()))?
         }
@@ -79,6 +71,24 @@ fn idempotency_key(args: &Args) -> Result<Option<String>, CliError> {
         (None, _) => generate_request_id(),
     };
     Ok(Some(key.to_string()))
+}
+
+/// Adds the header `Idempotency-Key`, if there is a key.
+pub fn with_idempotency_key(request: Request, key: Option<&str>) -> Result<Request, CliError> {
+    let Some(key) = key else { return Ok(request) };
+    let value = HeaderValue::from_str(key)
+        .map_err(|_| CliError::usage(format!("invalid idempotency key {key:?}")))?;
+    Ok(request.header(HeaderName::from_static("idempotency-key"), value))
+}
+
+/// Adds the key to an error that leaves the outcome unknown. The node's own errors name the key already.
+pub fn naming_key(error: CliError, key: Option<&str>) -> CliError {
+    match key {
+        Some(key) if error.exit_code == ExitCode::OutcomeUnknown && error.problem.is_none() => {
+            error.hint(format!("to learn the outcome, repeat the call with --key {key}"))
+        }
+        _ => error,
+    }
 }
 
 /// Generates an id as a node does. The node keeps replies under such ids for as long as

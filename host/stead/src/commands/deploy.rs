@@ -1,21 +1,25 @@
-//! `stead deploy`: deploys an entity type, a view or a topic.
+//! `stead deploy`: deploys an entity type, a view, a topic or a collection.
 
 use std::path::{Path, PathBuf};
 
 use stead_api::DeployedType;
 use stead_client::type_path;
 use stead_config::NodeUrl;
-use stead_model::{EntityType, Manifest, Operation, topic};
+use stead_model::{EntityType, Manifest, Operation, collection, topic};
 use stead_project::{
     Component, DEPLOY_TIMEOUT_MIN, Deployment, MANIFEST_FILE, Project, build, deploy,
     example_calls, fetch_deployed_type, read_component, read_manifest,
 };
 use stead_terminal::{CliError, Screen, escape_controls, format_bytes, text_file::has_extension};
 
-use super::{subscriptions::retention, views};
+use super::{
+    collections::settings::{KindFlags, example_update},
+    subscriptions::retention,
+    views,
+};
 use crate::client_flags::{ClientFlags, Session};
 
-/// Deploy an entity type, a view or a topic.
+/// Deploy an entity type, a view, a topic or a collection.
 ///
 /// PATH is a project, a component file, or an SQL file with a view. For a project, its newest release
 /// build is deployed. Running entities switch to the new version between two commands.
@@ -30,6 +34,11 @@ pub struct Args {
     /// Create a topic with this name, or change its settings with --manifest
     #[arg(long, value_name = "NAME", conflicts_with_all = ["path", "entity_type", "build", "build_command"])]
     topic: Option<EntityType>,
+    /// Create a collection with this name and --kind, or change its settings with --manifest
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["path", "entity_type", "topic", "build", "build_command"])]
+    collection: Option<EntityType>,
+    #[command(flatten)]
+    kinds: KindFlags,
     /// Manifest [default: entity.toml in the same directory, if it exists]
     #[arg(long, value_name = "FILE")]
     manifest: Option<PathBuf>,
@@ -55,13 +64,17 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         }
         return views::deploy(&args.path, &session).await;
     }
-    let (component, manifest) = match &args.topic {
-        Some(name) => {
-            let component =
-                Component { path: name.as_str().into(), bytes: topic::COMPONENT.into() };
-            (component, topic_manifest(args, name, &session).await?)
+    let (component, manifest) = match (&args.topic, &args.collection) {
+        (Some(name), _) => {
+            let manifest = built_in_manifest(args, name, DeployedType::is_topic, &session).await?;
+            (built_in_component(name, topic::COMPONENT), manifest)
         }
-        None => {
+        (None, Some(name)) => {
+            let manifest =
+                built_in_manifest(args, name, DeployedType::is_collection, &session).await?;
+            (built_in_component(name, collection::COMPONENT), args.kinds.complete(manifest)?)
+        }
+        (None, None) => {
             let (component, directory) = find_component(args, &session).await?;
             (component, find_manifest(args, &directory)?)
         }
@@ -124,17 +137,22 @@ fn find_manifest(args: &Args, directory: &Path) -> Result<Manifest, CliError> {
     }
 }
 
-/// Without `--manifest`, an existing topic keeps its settings.
-async fn topic_manifest(
+fn built_in_component(name: &EntityType, bytes: &'static [u8]) -> Component {
+    Component { path: name.as_str().into(), bytes: bytes.into() }
+}
+
+/// Without `--manifest`, an existing topic or collection keeps its settings.
+async fn built_in_manifest(
     args: &Args,
     name: &EntityType,
+    is_same_sort: fn(&DeployedType) -> bool,
     session: &Session,
 ) -> Result<Manifest, CliError> {
     if let Some(path) = &args.manifest {
         return read_manifest(path, Some(name));
     }
     let deployed =
-        fetch_deployed_type(&session.admin, &type_path(name)).await?.filter(DeployedType::is_topic);
+        fetch_deployed_type(&session.admin, &type_path(name)).await?.filter(is_same_sort);
     Ok(deployed.map_or_else(|| Manifest::new(name.clone()), |deployed| deployed.manifest))
 }
 
@@ -149,6 +167,11 @@ fn print_deployment(
         screen.line(format_args!("deployed the topic {name}"))?;
 
         return screen.line(format_args!("try: curl --json '{{}}' {ingress}/topics/{name}"));
+    }
+    if let Some(settings) = &deployed.manifest.collection {
+        screen
+            .line(format_args!("deployed the collection {name}, of the kind {}", settings.kind))?;
+        return screen.line(format_args!("try: {}", example_update(name, settings, ingress)));
     }
     let component = deployed.component.short();
     if deployment.unchanged {

@@ -5,6 +5,7 @@ use stead_client::type_path;
 use stead_model::{EntityType, Method, Operation, format_timestamp};
 use stead_terminal::{CliError, Table, format_bytes};
 
+use super::collections::settings;
 use crate::client_flags::{ClientFlags, Session};
 
 /// List the deployed entity types, or show one.
@@ -84,6 +85,13 @@ async fn show_type(session: &Session, name: &EntityType) -> Result<(), CliError>
     let Some::<DeployedType>(deployed) = deployed else { return Ok(()) };
     let description = &deployed.description;
     let mut overview = Table::without_header();
+    if let Some(collection) = &deployed.manifest.collection {
+        overview.add("collection", name.to_string());
+        settings::add_rows(&mut overview, collection);
+        overview.add("version", deployed.version.to_string());
+        overview.add("deployed", format_timestamp(deployed.deployed_at));
+        return session.screen.table(&overview);
+    }
     overview.add("type", name.to_string());
     overview.add("description", description.summary.clone());
     overview.add("version", deployed.version.to_string());

@@ -8,6 +8,7 @@ pub mod call;
 pub mod chaos;
 pub mod cluster;
 mod cluster_nodes;
+pub mod collections;
 pub mod completions;
 pub mod config;
 pub mod dead_letters;

@@ -38,7 +38,8 @@ pub fn print_reply(screen: &Screen, response: &Response) -> Result<(), CliError>
     Ok(())
 }
 
-fn is_replayed(response: &Response) -> bool {
+/// Whether the response is that of an earlier request with the same idempotency key.
+pub fn is_replayed(response: &Response) -> bool {
     response.header("stead-replayed") == Some("true")
 }
 

@@ -55,6 +55,12 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         return session.screen.document(&response.body);
     }
     let deployed: DeployedType = response.json(&action)?;
+    if deployed.is_collection() {
+        return session.screen.line(format_args!(
+            "{} has the settings of version {} again; its keys are unchanged",
+            args.entity_type, deployed.version
+        ));
+    }
     session.screen.line(format_args!(
         "{} runs version {} again, component {}",
         args.entity_type,

@@ -40,6 +40,15 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         .send(&action, Request::get(type_path(&args.entity_type)))
         .await?
         .json(&action)?;
+    if deployed.is_collection() {
+        let (name, ingress) = (&args.entity_type, session.ingress_url().await);
+        return Err(CliError::failed(format!(
+            "{name} is a collection, which has no commands or queries"
+        ))
+        .hint(format!(
+            "generate a client from its OpenAPI description: {ingress}/openapi/{name}.json"
+        )));
+    }
     let interface = Interface { manifest: &deployed.manifest, description: &deployed.description };
     let source = match args.lang {
         ClientLanguage::Ts => clients::typescript(interface),
