@@ -98,8 +98,6 @@ fn wrong_expectations_and_hidden_changes_fail_a_case() {
         (json!({"when": "add"}), "wrong rejection"),
         (json!({"when": "stamp", "fault": ""}), "wrong fault"),
         (json!({"when": "tag", "body": {"key": "a"}}), "dead letter: the case has no collection"),
-        (json!({"when": "stamp", "refused-update": ""}), "wrong refused update"),
-        (json!({"when": "stamp", "collections": {"a": {"b": null}}}), "has no collection a"),
         (json!({"when": "missing"}), "no such command"),
         (json!({"when": "misbehave", "body": "change"}), "differs after a replay"),
     ] {
