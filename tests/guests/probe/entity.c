@@ -19,6 +19,11 @@ STEAD_LIST(Items, uint32_t);
 STEAD_MAP(Labels, stead_string);
 STEAD_OPTIONAL(Inner, Noted);
 STEAD_STRUCT(Values, (double, ratio), (bool, flag), (Items, items), (Labels, labels), (Inner, inner));
+STEAD_STRUCT(Keyed, (stead_string, key));
+STEAD_STRUCT(Counting, (stead_string, key), (stead_string, amount));
+STEAD_OPTIONAL(Flag, bool);
+STEAD_MAP(Scores, int64_t);
+STEAD_STRUCT(Found, (Flag, flag), (Inner, note), (Notes, tags), (Scores, scores));
 
 static void total(const Probe *probe, stead_context *ctx, const stead_none *) { STEAD_REPLY(ctx, int64_t, probe->total); }
 
@@ -82,6 +87,57 @@ static void misbehave(const Probe *, stead_context *ctx, const stead_string *how
     free(memory);
 }
 
+static void count(const Probe *, stead_context *ctx, const Counting *counting) {
+    int64_t amount = strtoll(counting->amount, NULL, 10), value = 0;
+    stead_collection_increment(ctx, (stead_update){"counts", counting->key}, amount);
+    if (amount == 0) return stead_reject(ctx, 422, "zero", "It is zero.", NULL);
+    bool exists = stead_from_json(STEAD_TYPE(int64_t), &value, stead_collection_get(ctx, "counts", counting->key));
+    STEAD_REPLY(ctx, stead_string, exists ? stead_format("%" PRId64, value) : "none");
+}
+
+static void tag(const Probe *, stead_context *ctx, const Keyed *keyed) {
+    stead_collection_set(ctx, (stead_update){"flags", keyed->key}, "true");
+    stead_cancel_timer(ctx, "between");
+    stead_collection_set(ctx, (stead_update){"notes", keyed->key, .ttl_ms = 1000}, STEAD_JSON(Noted, "é\"😀"));
+    stead_collection_set(ctx, (stead_update){"notes", "nothing"}, NULL);
+    stead_collection_add(ctx, (stead_update){"tags", keyed->key}, "\"a\"");
+    stead_collection_add(ctx, (stead_update){"tags", keyed->key, .ttl_ms = 2000}, "\"b\"");
+    stead_collection_increment(ctx, (stead_update){"scores", keyed->key, .field = "x"}, -2);
+    stead_collection_increment(ctx, (stead_update){"scores", keyed->key, .field = "y", .ttl_ms = 3000}, 3);
+}
+
+static void untag(const Probe *, stead_context *ctx, const Keyed *keyed) {
+    stead_collection_set(ctx, (stead_update){"flags", keyed->key}, "false");
+    stead_collection_delete(ctx, (stead_update){"notes", keyed->key});
+    stead_collection_remove(ctx, (stead_update){"tags", keyed->key}, "\"a\"");
+    stead_collection_delete(ctx, (stead_update){"scores", keyed->key, .field = "x"});
+}
+
+static void is_counted(const Probe *, stead_context *ctx, const stead_none *) {
+    STEAD_REPLY(ctx, bool, stead_collection_get(ctx, "counts", "a") != NULL);
+}
+
+static void read_late(const Probe *, stead_context *ctx, const stead_none *) {
+    STEAD_RECORD(ctx, Stamped);
+    STEAD_REPLY_AFTER(ctx, is_counted, NULL);
+}
+
+// Leaves the value alone if the key doesn't exist.
+static void read_key(stead_context *ctx, const char *collection, const char *key, const stead_type *type, void *value) {
+    stead_json json = stead_collection_get(ctx, collection, key);
+    if (json && !stead_from_json(type, value, json)) stead_abort("the value does not fit");
+}
+
+static void look_up(const Probe *, stead_context *ctx, const Keyed *keyed) {
+    Found found = {};
+    read_key(ctx, "flags", keyed->key, STEAD_TYPE(Flag), &found.flag);
+    read_key(ctx, "notes", keyed->key, STEAD_TYPE(Inner), &found.note);
+    read_key(ctx, "tags", keyed->key, STEAD_TYPE(Notes), &found.tags);
+    read_key(ctx, "scores", keyed->key, STEAD_TYPE(Scores), &found.scores);
+    stead_reply(ctx, STEAD_TYPE(Found), &found);
+    stead_clear(STEAD_TYPE(Found), &found);
+}
+
 static void state(const Probe *probe, stead_context *ctx, const stead_none *) { stead_reply(ctx, STEAD_TYPE(Probe), probe); }
 static void echo(const Probe *, stead_context *ctx, const Values *values) { stead_reply(ctx, STEAD_TYPE(Values), values); }
 static void echo_bytes(const Probe *, stead_context *ctx, const stead_bytes *data) { stead_reply(ctx, STEAD_TYPE(stead_bytes), data); }
@@ -100,6 +156,11 @@ STEAD_EXPORT(Probe, "",
     STEAD_COMMAND(Probe, "observe", members, Observed, stead_none, ""),
     STEAD_COMMAND(Probe, "remove", remove_entity, bool, stead_none, ""),
     STEAD_COMMAND(Probe, "misbehave", misbehave, stead_string, stead_none, ""),
+    STEAD_COMMAND(Probe, "count", count, Counting, stead_string, ""),
+    STEAD_COMMAND(Probe, "tag", tag, Keyed, stead_none, ""),
+    STEAD_COMMAND(Probe, "untag", untag, Keyed, stead_none, ""),
+    STEAD_COMMAND(Probe, "read-late", read_late, stead_none, bool, ""),
+    STEAD_QUERY(Probe, "look-up", look_up, Keyed, Found, ""),
     STEAD_QUERY(Probe, "state", state, stead_none, Probe, ""),
     STEAD_QUERY(Probe, "echo", echo, Values, Values, ""),
     STEAD_QUERY(Probe, "echo-bytes", echo_bytes, stead_bytes, stead_bytes, ""),

@@ -1,6 +1,7 @@
 // The entity of src/lib.rs in C++.
 
 #include <cassert>
+#include <cstdlib>
 #include <ctime>
 #include <stead.hpp>
 
@@ -20,6 +21,17 @@ struct Values {
     std::map<std::string, std::string> labels;
     std::optional<Noted> inner;
     STEAD_FIELDS(Values, ratio, flag, items, labels, inner)
+};
+
+struct Keyed { std::string key; STEAD_FIELDS(Keyed, key) };
+struct Counting { std::string key, amount; STEAD_FIELDS(Counting, key, amount) };
+
+struct Found {
+    std::optional<bool> flag;
+    std::optional<Noted> note;
+    std::vector<std::string> tags;
+    std::map<std::string, int64_t> scores;
+    STEAD_FIELDS(Found, flag, note, tags, scores)
 };
 
 static int recurse(int depth) {
@@ -83,6 +95,47 @@ struct Probe {
         assert(how != "crash" && "on purpose");
     }
 
+    stead::Result<std::string> count(Context &ctx, const Counting &counting) const {
+        int64_t amount = std::strtoll(counting.amount.c_str(), nullptr, 10);
+        auto counts = ctx.collection("counts");
+        counts.increment(counting.key, amount);
+        if (amount == 0) return stead::reject(422, "zero", "It is zero.");
+        auto value = counts.get<int64_t>(counting.key);
+        return value ? std::to_string(*value) : "none";
+    }
+
+    void tag(Context &ctx, const Keyed &keyed) const {
+        ctx.collection("flags").set(keyed.key, json(true));
+        ctx.cancel_timer("between");
+        ctx.collection("notes").set(keyed.key, json(Noted{"é\"😀"}), {.ttl = 1s});
+        ctx.collection("notes").set("nothing", {});
+        ctx.collection("tags").add(keyed.key, json("a"));
+        ctx.collection("tags").add(keyed.key, json("b"), {.ttl = 2s});
+        ctx.collection("scores").increment(keyed.key, -2, {.field = "x"});
+        ctx.collection("scores").increment(keyed.key, 3, {.field = "y", .ttl = 3s});
+    }
+
+    void untag(Context &ctx, const Keyed &keyed) const {
+        ctx.collection("flags").set(keyed.key, json(false));
+        ctx.collection("notes").delete_key(keyed.key);
+        ctx.collection("tags").remove(keyed.key, json("a"));
+        ctx.collection("scores").delete_field(keyed.key, "x");
+    }
+
+    stead::After<Probe, bool> read_late(Context &ctx) const {
+        ctx.record(Stamped{});
+        return [counts = ctx.collection("counts")](const Probe &) { return counts.get("a").has_value(); };
+    }
+
+    Found look_up(const stead::QueryContext &ctx, const Keyed &keyed) const {
+        return {
+            ctx.collection("flags").get<bool>(keyed.key),
+            ctx.collection("notes").get<std::optional<Noted>>(keyed.key).value_or(std::nullopt),
+            ctx.collection("tags").get<decltype(Found::tags)>(keyed.key).value_or(decltype(Found::tags){}),
+            ctx.collection("scores").get<decltype(Found::scores)>(keyed.key).value_or(decltype(Found::scores){}),
+        };
+    }
+
     const Probe &state() const { return *this; }
     Values echo(const Values &values) const { return values; }
     stead::Bytes echo_bytes(const stead::QueryContext &, const stead::Bytes &data) const { return data; }
@@ -102,6 +155,11 @@ STEAD_EXPORT(stead::Type<Probe>("")
     .command<&Probe::observe>("observe")
     .command<&Probe::remove>("remove")
     .command<&Probe::misbehave>("misbehave")
+    .command<&Probe::count>("count")
+    .command<&Probe::tag>("tag")
+    .command<&Probe::untag>("untag")
+    .command<&Probe::read_late>("read-late")
+    .query<&Probe::look_up>("look-up")
     .query<&Probe::state>("state")
     .query<&Probe::echo>("echo")
     .query<&Probe::echo_bytes>("echo-bytes")

@@ -3,7 +3,9 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"stead"
@@ -36,9 +38,22 @@ type (
 		Labels map[string]string `json:"labels"`
 		Inner  *Noted            `json:"inner"`
 	}
+	Keyed struct {
+		Key string `json:"key"`
+	}
+	Counting struct {
+		Keyed
+		Amount string `json:"amount"`
+	}
+	Found struct {
+		Flag   *bool            `json:"flag"`
+		Note   *Noted           `json:"note"`
+		Tags   []string         `json:"tags"`
+		Scores map[string]int64 `json:"scores"`
+	}
 )
 
-var _ = stead.Export("",
+var entityType = stead.Export("",
 	stead.Command("add", "", Probe.add),
 	stead.Command("note", "", Probe.note),
 	stead.Command("stamp", "", Probe.stamp),
@@ -48,6 +63,11 @@ var _ = stead.Export("",
 	stead.Command("observe", "", Probe.observe),
 	stead.Command("remove", "", Probe.remove),
 	stead.Command("misbehave", "", Probe.misbehave),
+	stead.Command("count", "", Probe.count),
+	stead.Command("tag", "", Probe.tag),
+	stead.Command("untag", "", Probe.untag),
+	stead.Command("read-late", "", Probe.readLate),
+	stead.QueryWith("look-up", "", Probe.lookUp),
 	stead.Query("state", "", func(p Probe) Probe { return p }),
 	stead.QueryWith("echo", "", echo[Values]),
 	stead.QueryWith("echo-bytes", "", echo[[]byte]),
@@ -118,6 +138,59 @@ func (Probe) observe(ctx *stead.Context, event Observed) (stead.None, error) {
 func (Probe) remove(ctx *stead.Context, purge bool) (stead.None, error) {
 	ctx.Delete(map[bool]stead.Deletion{false: stead.KeepEvents, true: stead.PurgeEvents}[purge])
 	return stead.None{}, nil
+}
+
+func (Probe) count(ctx *stead.Context, c Counting) (string, error) {
+	amount, err := strconv.ParseInt(c.Amount, 10, 64)
+	if err != nil {
+		return "", err
+	}
+	counts := ctx.Collection("counts")
+	counts.Increment(c.Key, amount)
+	if amount == 0 {
+		return "", stead.Reject(422, "zero", "It is zero.")
+	}
+	var count int64
+	if exists, err := counts.Get(c.Key, &count); !exists || err != nil {
+		return "none", err
+	}
+	return fmt.Sprint(count), nil
+}
+
+func (Probe) tag(ctx *stead.Context, k Keyed) (stead.None, error) {
+	ctx.Collection("flags").Set(k.Key, true)
+	ctx.CancelTimer("between")
+	ctx.Collection("notes").Set(k.Key, Noted{`é"😀`}, stead.TTL(time.Second))
+	ctx.Collection("notes").Set("nothing", nil)
+	ctx.Collection("tags").Add(k.Key, "a")
+	ctx.Collection("tags").Add(k.Key, "b", stead.TTL(2*time.Second-time.Microsecond))
+	ctx.Collection("scores").Increment(k.Key, -2, stead.Field("x"))
+	ctx.Collection("scores").Increment(k.Key, 3, stead.Field("y"), stead.TTL(3*time.Second))
+	return stead.None{}, nil
+}
+
+func (Probe) untag(ctx *stead.Context, k Keyed) (stead.None, error) {
+	ctx.Collection("flags").Set(k.Key, false)
+	ctx.Collection("notes").Delete(k.Key)
+	ctx.Collection("tags").Remove(k.Key, "a")
+	ctx.Collection("scores").Delete(k.Key, stead.Field("x"))
+	return stead.None{}, nil
+}
+
+func (Probe) readLate(ctx *stead.Context, _ stead.None) (stead.After[Probe, bool], error) {
+	ctx.Record(Stamped{})
+	return func(Probe) bool {
+		exists, _ := ctx.Collection("counts").Get("a", new(int64))
+		return exists
+	}, nil
+}
+
+func (Probe) lookUp(ctx stead.QueryContext, k Keyed) (found Found, err error) {
+	for name, into := range map[string]any{"flags": &found.Flag, "notes": &found.Note, "tags": &found.Tags, "scores": &found.Scores} {
+		_, mismatch := ctx.Collection(name).Get(k.Key, into)
+		err = errors.Join(err, mismatch)
+	}
+	return found, err
 }
 
 var allocated []byte

@@ -6,7 +6,8 @@ import time
 from dataclasses import dataclass, field
 from typing import Annotated
 
-from stead import After, Body, Context, HttpRequest, Limits, Message, OpenBody, Rejection, Response, Timer, apply, command, entity, query
+from stead import After, Body, Context, HttpRequest, Limits, Message, OpenBody, QueryContext, Rejection, Response, Timer
+from stead import apply, command, entity, query
 
 Count = Annotated[int, Limits(0, 2**32 - 1)]
 
@@ -38,6 +39,14 @@ class Values:
 @dataclass
 class Observed:
     inner: Noted
+
+
+@dataclass
+class Found:
+    flag: bool | None
+    note: Noted | None
+    tags: list[str]
+    scores: dict[str, int]
 
 
 @entity
@@ -105,6 +114,46 @@ class Probe:
             bytearray(200 << 20)
         else:
             raise ValueError("on purpose")
+
+    @command
+    def count(self, ctx: Context, key: str, amount: str) -> str:
+        counts = ctx.collection("counts")
+        counts.increment(key, int(amount))
+        if amount == "0":
+            raise Rejection("zero", "It is zero.")
+        return str(counts.get(key, "none"))
+
+    @command
+    def tag(self, ctx: Context, key: str):
+        ctx.collection("flags").set(key, True)
+        ctx.cancel_timer("between")
+        ctx.collection("notes").set(key, Noted('é"😀'), ttl_ms=1000)
+        ctx.collection("notes").set("nothing", None)
+        ctx.collection("tags").add(key, "a")
+        ctx.collection("tags").add(key, "b", ttl_ms=1999.5)
+        ctx.collection("scores").increment(key, -2, field="x")
+        ctx.collection("scores").increment(key, 3, field="y", ttl_ms=3000)
+
+    @command
+    def untag(self, ctx: Context, key: str):
+        ctx.collection("flags").set(key, False)
+        ctx.collection("notes").delete(key)
+        ctx.collection("tags").remove(key, "a")
+        ctx.collection("scores").delete(key, field="x")
+
+    @command
+    def read_late(self, ctx: Context) -> After[bool]:
+        ctx.record(Stamped())
+        return After(lambda: ctx.collection("counts").get("a") is not None)
+
+    @query
+    def look_up(self, ctx: QueryContext, key: str) -> Found:
+        return Found(
+            ctx.collection("flags").get(key, type=bool),
+            ctx.collection("notes").get(key, type=Noted | None),
+            ctx.collection("tags").get(key, [], type=list[str]),
+            ctx.collection("scores").get(key, {}, type=dict[str, int]),
+        )
 
     @query
     def state(self) -> "Probe":

@@ -13,6 +13,13 @@ const Values = z.object({
   labels: z.record(z.string(), z.string()),
   inner: Noted.nullable(),
 });
+const Keyed = z.object({ key: z.string() });
+const Found = z.object({
+  flag: z.boolean().nullable(),
+  note: Noted.nullable(),
+  tags: z.array(z.string()),
+  scores: z.record(z.string(), z.int()),
+});
 
 const clockSeconds = () => Math.floor(Date.now() / 1000);
 const recurse = (): number => recurse() + 1;
@@ -67,6 +74,38 @@ export default entity({ state: Probe, initial: () => ({ total: 0, notes: [] }) }
     else if (how === 'record') ctx.record('added', { text: '' });
     else throw new Error('on purpose');
   })
+  .command('count', { argument: Keyed.extend({ amount: z.string() }), reply: z.string() }, (_, { key, amount }, ctx) => {
+    const counts = ctx.collection('counts');
+    counts.increment(key, BigInt(amount));
+    if (amount === '0') throw new Rejection('zero', 'It is zero.');
+    return String(counts.get(key, z.coerce.bigint()) ?? 'none');
+  })
+  .command('tag', { argument: Keyed }, (_, { key }, ctx) => {
+    ctx.collection('flags').set(key, true);
+    ctx.cancelTimer('between');
+    ctx.collection('notes').set(key, { text: 'é"😀' }, { ttlMs: 1000 });
+    ctx.collection('notes').set('nothing', null);
+    ctx.collection('tags').add(key, 'a');
+    ctx.collection('tags').add(key, 'b', { ttlMs: 1999.5 });
+    ctx.collection('scores').increment(key, -2, { field: 'x' });
+    ctx.collection('scores').increment(key, 3, { field: 'y', ttlMs: 3000 });
+  })
+  .command('untag', { argument: Keyed }, (_, { key }, ctx) => {
+    ctx.collection('flags').set(key, false);
+    ctx.collection('notes').delete(key);
+    ctx.collection('tags').remove(key, 'a');
+    ctx.collection('scores').delete(key, { field: 'x' });
+  })
+  .command('read-late', { reply: z.boolean() }, (_, __, ctx) => {
+    ctx.record('stamped');
+    return ctx.after(() => ctx.collection('counts').get('a') !== undefined);
+  })
+  .query('look-up', { argument: Keyed, reply: Found }, (_, { key }, ctx) => ({
+    flag: ctx.collection('flags').get(key, z.boolean()) ?? null,
+    note: ctx.collection('notes').get(key, Found.shape.note) ?? null,
+    tags: ctx.collection('tags').get(key, Found.shape.tags) ?? [],
+    scores: ctx.collection('scores').get(key, Found.shape.scores) ?? {},
+  }))
   .query('state', { reply: Probe }, (probe) => probe)
   .query('echo', { argument: Values, reply: Values }, (_, values) => values)
   .query('echo-bytes', { argument: bytes, reply: bytes }, (_, data) => data);

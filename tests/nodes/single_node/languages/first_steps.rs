@@ -4,7 +4,10 @@ use std::time::Instant;
 
 use stead_tests::{cli, node::binary};
 
-use super::projects::{is_included, shell, succeed};
+use super::{
+    collections::imports_read_collection,
+    projects::{is_included, shell, succeed},
+};
 use crate::single_node::fixture::{FEW_PARTITIONS, Fixture};
 
 /// The guides and the README do the same for Rust.
@@ -23,6 +26,8 @@ async fn new_projects_build_pass_their_tests_and_reply() {
             succeed(shell(&project, script).env("STEAD_ADMIN", node.admin.to_string()))
         };
         run("stead build");
+        // A node without collections would refuse the component.
+        assert!(!imports_read_collection(&project.join("build/entity.wasm")), "{language}");
         if is_included("template", language) {
             let printed = run("stead test; stead deploy");
             let (_, example) = printed.split_once("try: ").expect("an example");
