@@ -19,9 +19,9 @@ def measure(trial: Trial, keys: int) -> None:
     empty_bytes = cluster.used_bytes(first)
 
     fill = trial.run.within(options.fill_limit)
-    if not cluster.fill(LARGE, keys, fill):
-        written = f"{cluster.count_keys(first, LARGE):,} of {keys:,} keys were written in {fill.elapsed_s():.0f} s"
-        trial.note(f"only {written}, so no new node was started")
+    written = cluster.fill(LARGE, keys, fill)
+    if written < keys:
+        trial.note(f"only {written:,} of {keys:,} keys were written in {fill.elapsed_s():.0f} s, so no node has joined")
         return
     trial.results.log(f"{trial.system}: {keys:,} keys were written in {fill.elapsed_s():.1f} s")
     handler_read.measure(trial, LARGE, keys)
@@ -31,6 +31,7 @@ def measure(trial: Trial, keys: int) -> None:
     node = new or first
     if not new:
         cluster.nodes[-1].stop()
+        trial.results.log(f"the log of the new node ends with:\n{cluster.nodes[-1].log_tail()}")
         trial.note(f"the memory with {keys:,} keys is that of the first node")
     used_bytes = cluster.used_bytes(node)
     trial.add(f"{keys:,} keys: resident memory in MiB", node.resident_bytes() / MIB)

@@ -53,11 +53,12 @@ class Cluster(abc.ABC):
         """The requests that create the keys."""
         return writes(collection, keys)
 
-    def fill(self, collection: str, keys: int, deadline: Deadline) -> bool:
-        """Creates keys on the first node. Returns whether it has all of them in time."""
+    def fill(self, collection: str, keys: int, deadline: Deadline) -> int:
+        """Creates keys on the first node. Returns how many it has at the end."""
         node = self.nodes[0]
         with wrk.in_background(node, self.fill_load(collection, keys), FILL_CONNECTIONS, deadline):
-            return deadline.poll(lambda: self.count_keys(node, collection) >= keys, interval_s=0.25)
+            deadline.poll(lambda: self.count_keys(node, collection) >= keys, interval_s=0.25)
+        return self.count_keys(node, collection)
 
     def stop(self) -> None:
         for node in self.nodes:

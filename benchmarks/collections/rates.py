@@ -20,8 +20,8 @@ def measure(trial: Trial) -> None:
     """The first node gets all requests. It runs throughout, so a JVM has to warm up only once."""
     cluster, options = trial.cluster, trial.options
     cluster.create(trial.run.within(options.start_limit))
-    if not cluster.fill(SMALL, options.small_keys, trial.run.within(options.fill_limit)):
-        keys = cluster.count_keys(cluster.nodes[0], SMALL)
+    keys = cluster.fill(SMALL, options.small_keys, trial.run.within(options.fill_limit))
+    if keys < options.small_keys:
         raise BenchmarkError(f"only {keys:,} of {options.small_keys:,} keys were written in time (--fill-limit)")
     warm_up_s = options.warm_up if isinstance(cluster, SteadCluster) else options.jvm_warm_up
     measure_loads(trial, "one node", warm_up_s)

@@ -1,5 +1,6 @@
-"""Stead, with default settings."""
+"""Nodes of Stead."""
 
+import json
 import os
 import subprocess
 from pathlib import Path
@@ -38,6 +39,8 @@ class SteadCluster(Cluster):
             "cluster.bootstrap": "create" if node is self.nodes[0] else "join",
             "cluster.listen": f"127.0.0.1:{node.cluster_port}",
             "cluster.seeds": f"127.0.0.1:{self.nodes[0].cluster_port}",
+            # Otherwise the time of a new node would include compiling the entity, which Pekko doesn't have.
+            "node.compile-cache": str(self.directory / "compiled"),
         }
         flags = [f"--set={name}={value}" for name, value in settings.items()]
         return [str(self.program), "node", "--exit-with-parent", str(os.getpid()), "--data", "data", *flags]
@@ -77,10 +80,10 @@ class SteadCluster(Cluster):
         return self.nodes[0].call("GET", "/cluster", port=self.nodes[0].admin_port)
 
     def count_keys(self, node: Node, collection: str) -> int:
-        if node.request("GET", "/readyz", port=node.admin_port)[0] != 200:
-            return 0
-        status = node.call("GET", "/collections", port=node.admin_port)
-        return sum(listed["keys"] for listed in status["collections"] if listed["name"] == collection)
+        """A node that is still starting has none."""
+        status, body = node.request("GET", "/collections", port=node.admin_port)
+        collections = json.loads(body)["collections"] if status == 200 else []
+        return sum(listed["keys"] for listed in collections if listed["name"] == collection)
 
     def used_bytes(self, node: Node) -> int:
         return node.resident_bytes()
