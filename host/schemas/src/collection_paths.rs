@@ -19,8 +19,12 @@ struct Operation {
 pub(crate) fn paths(interface: Interface<'_>) -> Vec<(String, Map<String, Value>)> {
     let Some(settings) = &interface.manifest.collection else { return Vec::new() };
     let path = format!("/collections/{}", interface.name());
-    let of_key =
-        [Some(read(settings)), Some(update(settings)), set(settings), Some(delete(settings))];
+    let of_key = [
+        Some(read(settings)),
+        Some(update(settings)),
+        interface.takes_put().then(|| set(settings)),
+        Some(delete(settings)),
+    ];
     let key = json!({"name": "key", "in": "path", "required": true, "schema": name_schema()});
     let of_key = of_key.into_iter().flatten().map(|mut operation| {
         operation.parameters.insert(0, key.clone());
@@ -90,7 +94,7 @@ fn list(settings: &CollectionSettings) -> Operation {
     let page = json!({"keys": {"type": "array", "items": key}, "next": next});
     let events = "`reset`, each key with its value, `complete`, and then the changes";
     let content = followed_content(object(page, &["keys", "next"]), events);
-    let limit = json!({"type": "integer", "minimum": 1, "maximum": 1_000, "default": 100});
+    let limit = json!({"type": "integer", "minimum": 1, "default": 100});
     Operation {
         method: "get",
         name: "list",
@@ -98,7 +102,7 @@ fn list(settings: &CollectionSettings) -> Operation {
         parameters: vec![
             query("prefix", "The beginning of each key.", json!({"type": "string"})),
             query("after", "Only later keys are listed.", json!({"type": "string"})),
-            query("limit", "The most keys.", limit),
+            query("limit", "The most keys. Values above 1,000 count as 1,000.", limit),
         ],
         body: None,
         responses: json!({"200": success("A page.", Some(content))}),
@@ -135,20 +139,19 @@ fn update(settings: &CollectionSettings) -> Operation {
     }
 }
 
-/// `None` if the collection has nothing that can be set.
-fn set(settings: &CollectionSettings) -> Option<Operation> {
+fn set(settings: &CollectionSettings) -> Operation {
     let actions = targets(settings).into_iter().flat_map(|(_, kind)| actions(kind));
     let values: Vec<_> =
         actions.filter(|(name, _)| *name == "set").map(|(_, value)| value).collect();
     let ttl = query("ttl-ms", "How long the value exists.", ttl_schema());
-    (!values.is_empty()).then(|| Operation {
+    Operation {
         method: "put",
         name: "set",
         summary: "Sets a value.",
         parameters: field_parameter(settings, true).into_iter().chain([ttl]).collect(),
         body: Some(json!({"anyOf": values})),
         responses: json!({"204": stored()}),
-    })
+    }
 }
 
 fn delete(settings: &CollectionSettings) -> Operation {

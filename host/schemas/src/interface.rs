@@ -1,6 +1,6 @@
 //! The part of a type that callers see.
 
-use stead_model::{Description, EventKind, Manifest, Operation, is_json, media_type};
+use stead_model::{CrdtKind, Description, EventKind, Manifest, Operation, is_json, media_type};
 
 use crate::Shape;
 
@@ -38,6 +38,18 @@ impl<'a> Interface<'a> {
     #[must_use]
     pub fn name(self) -> &'a str {
         self.manifest.entity_type.as_str()
+    }
+
+    /// Whether this is a collection with something that an update can `set`.
+    #[must_use]
+    pub fn takes_put(self) -> bool {
+        self.manifest.collection.as_ref().is_some_and(|settings| {
+            let mut kinds =
+                settings.fields.values().chain(&settings.values).chain([&settings.kind]);
+            kinds.any(|kind| {
+                matches!(kind, CrdtKind::Flag | CrdtKind::Register | CrdtKind::MultiValueRegister)
+            })
+        })
     }
 
     /// The commands and queries that clients can call.

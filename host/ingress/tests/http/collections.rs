@@ -14,8 +14,10 @@ const FOLLOW: (&str, &str) = ("accept", "text/event-stream");
 fn service() -> FakeService {
     let service = FakeService::new();
     let fields = json!({"kind": "map", "fields": {"name": "register", "tags": "set"}});
-    let likes = collection("likes", json!({"kind": "counter"}));
-    service.set_types(vec![cart(), likes, collection("users", fields)]);
+    // The fake accepts any update, whatever the kind is.
+    let likes = collection("likes", json!({"kind": "register"}));
+    let visits = collection("visits", json!({"kind": "counter"}));
+    service.set_types(vec![cart(), likes, visits, collection("users", fields)]);
     service
 }
 
@@ -215,7 +217,7 @@ async fn custom_route_gets_all_names_but_those_of_collections() {
         response.json()["warnings"].as_array().map_or(0, Vec::len)
     };
     assert_eq!(deploy("flags", json!({"collection": {"kind": "flag"}})).await, 1);
-    assert_eq!(deploy("album", json!({"route": [route]})).await, 3);
+    assert_eq!(deploy("album", json!({"route": [route]})).await, 4);
     assert_eq!(deploy("album", json!({})).await, 0);
 }
 
@@ -290,9 +292,12 @@ async fn allowed_page_can_read_the_context() {
 async fn openapi_has_the_operations_of_each_kind() {
     let (_, server) = start().await;
     let all = get(server.address, "/openapi.json").await.json();
-    let likes = &all["paths"]["/collections/likes/{key}"];
-    assert_eq!(Vec::from_iter(likes.as_object().unwrap().keys()), ["delete", "get", "post"]);
-    let value = &likes["get"]["responses"]["200"]["content"]["application/json"]["schema"];
+    let visits = &all["paths"]["/collections/visits/{key}"];
+    assert_eq!(Vec::from_iter(visits.as_object().unwrap().keys()), ["delete", "get", "post"]);
+    let refused = send(server.address, "PUT", "/collections/visits/a", &[], b"1").await;
+    refused.problem(405, "method-not-allowed");
+    assert_eq!(refused.header("allow"), Some("GET, HEAD, POST, DELETE, OPTIONS"));
+    let value = &visits["get"]["responses"]["200"]["content"]["application/json"]["schema"];
     assert_eq!(value["format"], "int64");
     assert_eq!(all["paths"]["/collections/likes"]["get"]["operationId"], "likes.list");
     let one = get(server.address, "/openapi/users.json").await.json();

@@ -31,8 +31,6 @@ use crate::{
 pub const PREFIX: &str = "/collections/";
 /// The token that says what a caller has seen.
 const CONTEXT: HeaderName = HeaderName::from_static("stead-context");
-const KEY_METHODS: &str = "GET, HEAD, POST, PUT, DELETE, OPTIONS";
-const LIST_METHODS: &str = "GET, HEAD, OPTIONS";
 
 /// A deployed collection that a path names.
 pub struct FoundCollection {
@@ -91,21 +89,39 @@ async fn dispatch(
     head: &Parts,
     body: Incoming,
 ) -> Result<Response<IngressBody>, Problem> {
-    let methods = if key.is_some() { KEY_METHODS } else { LIST_METHODS };
+    let has_key = key.is_some();
     match (&head.method, key) {
         (&Method::GET | &Method::HEAD, Some(key)) => read::value(ingress, found, key, head).await,
         (&Method::GET | &Method::HEAD, None) => read::list(ingress, found, head).await,
-        (&Method::POST | &Method::PUT | &Method::DELETE, Some(key)) => {
+        (method @ (&Method::POST | &Method::PUT | &Method::DELETE), Some(key))
+            if method != Method::PUT || found.takes_put() =>
+        {
             update::apply(ingress, found, key, head, body).await
         }
-        (&Method::OPTIONS, _) => Ok(options_response(methods).map(IngressBody::Complete)),
-        (method, _) => Err(target::wrong_method(
-            format!(
-                "{method} is not supported here; POST, PUT and DELETE update {PREFIX}{}/KEY",
-                found.name
-            ),
-            methods,
-        )),
+        (&Method::OPTIONS, _) => {
+            Ok(options_response(found.methods(has_key)).map(IngressBody::Complete))
+        }
+        (method, _) => {
+            let name = &found.name;
+            let detail =
+                format!("{method} is not supported here; POST an update to {PREFIX}{name}/KEY");
+            Err(target::wrong_method(detail, found.methods(has_key)))
+        }
+    }
+}
+
+impl FoundCollection {
+    fn takes_put(&self) -> bool {
+        self.table.collection(self.name.as_str()).is_some_and(|entry| entry.interface().takes_put())
+    }
+
+    /// The methods of a path, in the format of `Allow`.
+    fn methods(&self, has_key: bool) -> &'static str {
+        match (has_key, self.takes_put()) {
+            (true, true) => "GET, HEAD, POST, PUT, DELETE, OPTIONS",
+            (true, false) => "GET, HEAD, POST, DELETE, OPTIONS",
+            (false, _) => "GET, HEAD, OPTIONS",
+        }
     }
 }
 
