@@ -80,6 +80,7 @@ fn previous_version(versions: &[VersionInfo], name: &EntityType) -> Result<TypeV
     newest_before_current(versions).ok_or_else(|| {
         CliError::new(ExitCode::NotFound, format!("{name} has no version before the current one"))
             .hint(format!("`stead ls {name} --versions` lists all versions"))
+            .hint("a change of only the manifest is no version; deploy the earlier manifest again")
     })
 }
 

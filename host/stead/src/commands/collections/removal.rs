@@ -90,9 +90,9 @@ async fn find_member(session: &Session, name: &str) -> Result<String, CliError> 
     let action = "fetching the status of the collections";
     let CollectionsStatus { members, .. } =
         session.admin.send(action, Request::get("/collections")).await?.json(action)?;
-    let cluster = fetch_cluster_status(session).await?;
-    let id = find_node(&cluster, name)
-        .map_or_else(|_| name.to_ascii_lowercase(), |node| node.node.clone());
+    let cluster = fetch_cluster_status(session).await.ok();
+    let node = cluster.as_ref().and_then(|cluster| find_node(cluster, name).ok());
+    let id = node.map_or_else(|| name.to_ascii_lowercase(), |node| node.node.clone());
     let ids = || members.iter().map(|CollectionMember { node, .. }| node.as_str());
     let mut found = ids().filter(|member| !id.is_empty() && member.starts_with(&id));
     match (found.next(), found.next()) {

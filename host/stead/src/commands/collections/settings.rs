@@ -12,12 +12,14 @@ const FIELD_KINDS: [&str; 5] = ["counter", "flag", "register", "multi-value-regi
 
 /// The flags that can replace the table `[collection]` of a manifest.
 #[derive(Debug, clap::Args)]
+// clap doesn't require `--collection` beside an argument that conflicts with it.
+#[group(requires = "collection", conflicts_with_all = ["path", "entity_type", "topic", "build", "build_command"])]
 pub struct KindFlags {
     /// What each key of the collection holds
-    #[arg(long, requires = "collection", value_parser = kind_parser(&["map"]))]
+    #[arg(long, value_parser = kind_parser(&["map"]))]
     kind: Option<CrdtKind>,
     /// What each field holds, if the kind is map
-    #[arg(long, value_name = "KIND", requires = "collection", value_parser = kind_parser(&[]))]
+    #[arg(long, value_name = "KIND", value_parser = kind_parser(&[]))]
     values: Option<CrdtKind>,
 }
 
