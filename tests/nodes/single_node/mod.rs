@@ -1,6 +1,8 @@
 //! One node.
 
 mod callers;
+mod collection_entities;
+mod collections;
 mod command_line;
 mod compatibility;
 mod crash;
