@@ -76,3 +76,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.subscription }} is behind. See `stead subscriptions`."
+      - alert: SteadCollectionsUnsent
+        expr: stead_collections_unsent_age_seconds > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has updates of collections that no majority has. Keep its disk, and see `stead collections`."
+      - alert: SteadCollectionsAlmostFull
+        expr: stead_collections_memory_bytes / stead_collections_memory_max_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} will soon refuse updates of collections. Delete keys, or raise memory.collections-max."

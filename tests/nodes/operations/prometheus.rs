@@ -23,7 +23,11 @@ async fn dashboard_has_data_and_each_alert_fires() {
         None,
         fixture.path(),
         3,
-        &[FEW_PARTITIONS, ("STEAD_JOURNAL_SEGMENT_SIZE", "1MiB")],
+        &[
+            FEW_PARTITIONS,
+            ("STEAD_JOURNAL_SEGMENT_SIZE", "1MiB"),
+            ("STEAD_MEMORY_COLLECTIONS_MAX", "64KiB"),
+        ],
     );
     let disks: Option<Vec<_>> =
         (0..3).map(|index| SmallDisk::mount(&cluster.data(index), "160m")).collect();
@@ -60,6 +64,9 @@ async fn dashboard_has_data_and_each_alert_fires() {
     };
     prometheus.expect(node, &["GuestFaults", "ServerErrors", "SlowRequests"], endless_loop).await;
     prometheus.expect(node, &["DeadLetters", "SubscriptionLags"], async || ()).await;
+    let fill =
+        async || node.post("/collections/notes/a", &json!({"set": "a".repeat(55_000)})).await;
+    prometheus.expect(node, &["CollectionsAlmostFull"], fill).await;
     cluster.stop(1);
     cluster.set(1, "STEAD_CLUSTER_MACHINE", "shared");
     cluster.set(1, "STEAD_CLUSTER_HANDOVER", "replicas");
@@ -78,6 +85,8 @@ async fn dashboard_has_data_and_each_alert_fires() {
     prometheus.expect(cluster.node(0), &["NodeDown", "UnderReplicated"], async || ()).await;
     cluster.kill(1);
     prometheus.expect(cluster.node(0), &["PartitionsUnavailable"], async || ()).await;
+    let update = async || cluster.node(0).post("/collections/notes/a", &json!({"set": 1})).await;
+    prometheus.expect(cluster.node(0), &["CollectionsUnsent"], update).await;
     cluster.kill(0);
     assert_eq!(prometheus.untested.take(), BTreeSet::new());
 }
@@ -88,6 +97,8 @@ async fn deploy(node: &Node) {
     let subscription = json!({"type": "source", "events": {"recorded": "record"}});
     recorder::deploy(node, json!({"subscriptions": {"copy": subscription}})).await;
     sample::deploy_view(node, "account", "balances").await;
+    let notes = json!({"type": "notes", "collection": {"kind": "register"}});
+    node.deploy_bytes(stead_model::collection::COMPONENT, &notes).await;
 }
 
 fn read(name: &str) -> String {
