@@ -111,6 +111,11 @@ class _Process(_Status):
         return action == self.action or (is_interrupted and action == self.action - 1)
 
 
+def _status_of(process: _Process, *_: Any) -> _Status:
+    """The encoder writes all fields of a value, whatever the reply's type is."""
+    return _Status(**{name: value for name, value in vars(process).items() if name != "undone"})
+
+
 class Workflow:
     """An entity type whose command `start` takes an `input_type`. `removed` names steps of earlier versions."""
 
@@ -125,7 +130,7 @@ class Workflow:
             "retry": Operation("Continues a process that could not undo a step.", nothing, nothing, self._retry),
             "continue": Operation("Gets the results of steps.", codec_of(Any), nothing, self._continue),
         }
-        definition.queries["status"] = Operation("Returns how far the process is.", nothing, status, lambda process, *_: process)
+        definition.queries["status"] = Operation("Returns how far the process is.", nothing, status, _status_of)
         for name, hint, text in [
             ("started", input_type, "The process was started."),
             ("step-failed", _Failure, "A step has failed, and the steps before it are undone."),

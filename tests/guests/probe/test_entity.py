@@ -1,10 +1,12 @@
 """What only the SDK for Python does."""
 
+import json
 import unittest
 
 from entity import Added, Found, Noted, Probe
 from stead import Collection, Rejection, Sender
 from stead.testing import Given
+from stead.workflow import Workflow
 
 
 class ProbeTest(unittest.TestCase):
@@ -24,6 +26,10 @@ class ProbeTest(unittest.TestCase):
         self.assertEqual(probe.when("add", b'{"amount": 9007199254740993.0}').reply, 9007199254740993)
         self.assertRaisesRegex(Rejection, "integer", probe.when, "add", b'{"amount": 1.00000000000000000001}')
         self.assertRaisesRegex(Rejection, "NaN", probe.when, "answered", b'{"from": "", "command": "", "reply": NaN}')
+
+    def test_status_of_a_workflow_has_only_its_declared_fields(self):
+        status = json.loads(Given(Workflow(Added))._entity.query("status", b""))
+        self.assertEqual(list(status), ["input", "results", "status", "failure", "undo_failure", "action"])
 
 
 class CollectionTest(unittest.TestCase):
