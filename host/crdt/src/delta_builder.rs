@@ -13,7 +13,7 @@ use crate::{
     delta::{Change, Scope},
     entry::{self, Content, Entry, NEVER},
     key_view::KeyView,
-    request_record::{COMPLETIONS, REQUESTS, RequestRecord, entry_numbers},
+    request_record::{COMPLETIONS, REQUESTS, RequestRecord},
     sweep::removal,
 };
 
@@ -88,9 +88,7 @@ impl<'a> DeltaBuilder<'a> {
         let kind = write.update.kind_in(&write.settings).map_err(Refusal::WrongKind)?;
         let record_key = write.origin.record_key(&write.collection, &write.key);
         let is_repetition = self.is_repetition(write, record_key.as_deref())?;
-        if is_repetition {
-            self.push(Vec::from_iter(record_key.and_then(|key| self.plan_resent(write, key))));
-        } else {
+        if !is_repetition {
             let view = self.state.view(&write.collection, &write.key);
             self.check_limits(write, view, bytes_max)?;
             let mut changes = Vec::from_iter(self.plan(write, kind, view));
@@ -132,7 +130,7 @@ impl<'a> DeltaBuilder<'a> {
 
     fn is_repetition(&self, write: &Write, record_key: Option<&str>) -> Result<bool, Refusal> {
         if let WriteOrigin::Effect(effect) = write.origin
-            && entry_numbers(effect.id.entry) < self.state.completed_before(effect.partition.get())
+            && effect.record().entry < self.state.completion(effect.partition.get()).before
         {
             return Ok(true);
         }
@@ -265,28 +263,16 @@ impl<'a> DeltaBuilder<'a> {
         };
         let (time, entry) =
             (self.time_after(element), self.hidden(Content::Request(record.into())));
-        let (removes, adds) =
-            (Scope::Elements(Vec::new()), vec![Entry { time, expires_at, ..entry }]);
-        Change { collection: REQUESTS.into(), key: record_key, removes, adds }
-    }
-
-    /// Keeps the record of an effect until it is folded, if a leader in between may have applied a duplicate.
-    fn plan_resent(&self, write: &Write, record_key: Arc<str>) -> Option<Change> {
-        let WriteOrigin::Effect(effect) = write.origin else { return None };
-        let [single] = self.state.entries(REQUESTS, &record_key) else { return None };
-        (effect.is_inherited && !single.record()?.effect?.is_inherited).then(|| {
-            let (removes, adds) = (Scope::Elements(Vec::new()), vec![self.hidden(Content::Resent)]);
-            Change { collection: REQUESTS.into(), key: record_key, removes, adds }
-        })
+        let adds = vec![Entry { time, expires_at, ..entry }];
+        Change { collection: REQUESTS.into(), key: record_key, removes: Scope::Key, adds }
     }
 
     /// Notes how far the partition of an effect has completed its effects, if that is news.
     fn plan_completion(&self, origin: &WriteOrigin) -> Option<Change> {
         let WriteOrigin::Effect(effect) = origin else { return None };
-        let (partition, (term, index)) =
-            (effect.partition.get(), entry_numbers(effect.completed_before));
-        ((term, index) > self.state.completed_before(partition)).then(|| {
-            let adds = vec![self.hidden(Content::CompletedBefore(term, index))];
+        let (partition, completion) = (effect.partition.get(), effect.completion());
+        (completion > self.state.completion(partition)).then(|| {
+            let adds = vec![self.hidden(Content::Completion(completion))];
             let key = partition.to_string().into();
             Change { collection: COMPLETIONS.into(), key, removes: Scope::Key, adds }
         })

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Dot, request_record::RequestRecord};
+use crate::{
+    Dot,
+    request_record::{Completion, RequestRecord},
+};
 
 /// The `expires_at` of an entry that doesn't expire.
 pub(crate) const NEVER: u64 = 0;
@@ -37,10 +40,7 @@ pub(crate) enum Content {
     MultiValue(Arc<str>),
     Member(Arc<str>),
     Request(Box<RequestRecord>),
-    /// A partition's effects before the log entry with this term and index are completed.
-    CompletedBefore(u64, u64),
-    /// Beside the record of an effect: a later leader has sent the effect again.
-    Resent,
+    Completion(Completion),
 }
 
 /// A writer's total, as a deletion has seen it.
@@ -91,10 +91,7 @@ impl Entry {
             }
             Content::Request(record) => record.memory_bytes(),
             Content::Reset(_) => size_of::<Reset>(),
-            Content::Total { .. }
-            | Content::Flag(_)
-            | Content::CompletedBefore(..)
-            | Content::Resent => 0,
+            Content::Total { .. } | Content::Flag(_) | Content::Completion(_) => 0,
         };
         self.field.as_deref().map_or(0, str::len) + value
     }

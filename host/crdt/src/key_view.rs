@@ -82,10 +82,7 @@ impl<'a> KeyView<'a> {
                 let others = present.filter_map(|(_, latest)| latest.member());
                 array([first].into_iter().chain(others).map(|member| &**member))
             }
-            Content::Reset(_)
-            | Content::Request(_)
-            | Content::CompletedBefore(..)
-            | Content::Resent => return None,
+            Content::Reset(_) | Content::Request(_) | Content::Completion(_) => return None,
         })
     }
 }

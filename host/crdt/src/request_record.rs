@@ -65,7 +65,15 @@ pub(crate) struct EffectRecord {
     pub partition: u16,
     /// The term and index of the effect's log entry.
     pub entry: (u64, u64),
-    pub is_inherited: bool,
+}
+
+/// How far a partition's effects are completed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Completion {
+    /// The term and index of the log entry before which all effects are completed.
+    pub before: (u64, u64),
+    /// Whether the leader of that term says so, and not a later one.
+    pub is_from_same_term: bool,
 }
 
 /// The updates by which several nodes have served one request. Together they count once, and not at all if a removal
@@ -127,7 +135,20 @@ impl WriteOrigin {
 impl EffectPosition {
     pub(crate) fn record(self) -> EffectRecord {
         let (partition, entry) = (self.partition.get(), entry_numbers(self.id.entry));
-        EffectRecord { partition, entry, is_inherited: self.is_inherited }
+        EffectRecord { partition, entry }
+    }
+
+    pub(crate) fn completion(self) -> Completion {
+        let is_from_same_term =
+            !self.is_inherited && self.completed_before.term == self.id.entry.term;
+        Completion { before: entry_numbers(self.completed_before), is_from_same_term }
+    }
+}
+
+impl Completion {
+    /// Whether the effect's first leader has completed it. Otherwise an absent node may have a duplicate.
+    pub fn excludes_duplicates(self, effect: EffectRecord) -> bool {
+        self.is_from_same_term && effect.entry.0 == self.before.0 && effect.entry < self.before
     }
 }
 
@@ -137,6 +158,6 @@ impl RequestRecord {
     }
 }
 
-pub(crate) fn entry_numbers(entry: EntryId) -> (u64, u64) {
+fn entry_numbers(entry: EntryId) -> (u64, u64) {
     (entry.term.get(), entry.index.get())
 }

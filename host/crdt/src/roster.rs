@@ -107,14 +107,13 @@ impl Roster {
         let mut next = Self { version, ..self.clone() };
         let current =
             |node: &NodeId| seen.reports.get(node).filter(|r| r.roster_version == self.version);
-        next.members.retain(|node, _| match seen.reports.get(node) {
-            Some(_) => current(node).is_none_or(Report::has_copy),
-            None => !seen.departed.contains(node),
-        });
+        // A member without a copy stays: it may have loaded one since its report, and write.
+        next.members
+            .retain(|node, _| seen.reports.contains_key(node) || !seen.departed.contains(node));
         for node in seen.reports.keys().filter(|node| current(node).is_some_and(Report::has_copy)) {
             next.members.entry(*node).or_insert(0);
         }
-        if next.members.is_empty() {
+        if next.members.keys().all(|node| current(node).is_some_and(|report| !report.has_copy())) {
             // A node with an earlier roster may have a copy that fits this one.
             let are_all_informed = seen.reports.keys().all(|node| current(node).is_some());
             return are_all_informed.then(|| next.begin_again(seen));
@@ -135,7 +134,7 @@ impl Roster {
             *absent_ms = if heard.contains(node) { 0 } else { *absent_ms + elapsed_ms };
         }
         // Only an operator gives up the last copies.
-        if next.members.keys().any(|node| heard.contains(node)) {
+        if next.members.keys().any(|node| current(node).is_some_and(Report::has_copy)) {
             next.members.retain(|_, absent_ms| *absent_ms < seen.absence_ms_max);
         }
         (next.members != self.members).then_some(next)
@@ -207,6 +206,13 @@ mod tests {
         assert!(roster(&[1]).decide(&seen).is_some_and(|next| next.is_first_epoch));
         seen.reports.insert(NodeId(4), Report { roster_version: 6, ..Report::default() });
         assert_eq!(roster(&[1]).decide(&seen), None, "node 4 doesn't know the roster yet");
+    }
+
+    #[test]
+    fn member_that_loads_a_copy_is_waited_for() {
+        let mut seen = seen(&[(1, 9), (2, 9)]);
+        seen.reports.insert(NodeId(2), Report { roster_version: 7, ..Report::default() });
+        assert_eq!(roster(&[1, 2]).decide(&seen), None);
     }
 
     #[test]

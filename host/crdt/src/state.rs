@@ -11,7 +11,7 @@ use crate::{
     entry::{self, Content, Entry, NEVER},
     key_map::KeyMap,
     key_view::KeyView,
-    request_record::{COMPLETIONS, Duplicates, REQUESTS},
+    request_record::{COMPLETIONS, Completion, Duplicates, REQUESTS},
 };
 
 /// The memory of a key without its text and its entries.
@@ -61,10 +61,7 @@ impl Usage {
         let bytes: usize = entries.iter().map(Entry::memory_bytes).sum();
         let is_transient = |entry: &&Entry| {
             entry.expires_at != NEVER
-                || matches!(
-                    entry.content,
-                    Content::Reset(_) | Content::Request(_) | Content::Resent
-                )
+                || matches!(entry.content, Content::Reset(_) | Content::Request(_))
         };
         let transient = entries.iter().filter(is_transient).count();
         Self { keys, bytes: bytes + keys * (KEY_OVERHEAD_BYTES + key.len()), transient }
@@ -301,11 +298,11 @@ impl State {
         KeyView { entries, duplicates: duplicates.map_or(&[], |d| d), epoch: self.version.epoch() }
     }
 
-    /// The term and index of the log entry before which a partition's effects are completed.
-    pub(crate) fn completed_before(&self, partition: u16) -> (u64, u64) {
+    /// How far a partition's effects are completed.
+    pub(crate) fn completion(&self, partition: u16) -> Completion {
         let marks = self.entries(COMPLETIONS, &partition.to_string()).iter();
         let marks = marks.filter_map(|entry| match entry.content {
-            Content::CompletedBefore(term, index) => Some((term, index)),
+            Content::Completion(completion) => Some(completion),
             _ => None,
         });
         marks.max().unwrap_or_default()

@@ -8,7 +8,7 @@ use crate::{
     Dot, State, Writer,
     counter::{self, Counter},
     delta::{Change, Scope},
-    entry::{self, Content, Entry},
+    entry::{self, Entry},
     request_record::REQUESTS,
 };
 
@@ -93,15 +93,13 @@ impl State {
         let epoch = self.version.epoch();
         let effect_of = |entry: &Entry| entry.record().and_then(|record| record.effect);
         let is_over = |entry: &Entry| match effect_of(entry) {
-            Some(effect) => effect.entry < self.completed_before(effect.partition),
-            None => entry.content == Content::Resent || entry.is_expired(now_ms),
+            Some(effect) => effect.entry < self.completion(effect.partition).before,
+            None => entry.is_expired(now_ms),
         };
         let can_go = match records {
-            // An absent node may have a duplicate of an inherited effect. And the removal of a closed record could reach
-            // some copies before they fold a duplicate, and others afterwards.
-            [single] if !single.dot.is_closed_in(epoch) => {
-                effect_of(single).is_none_or(|effect| !effect.is_inherited)
-            }
+            // The removal of a closed record could reach some copies before they fold a duplicate, and others afterwards.
+            [single] if !single.dot.is_closed_in(epoch) => effect_of(single)
+                .is_none_or(|e| self.completion(e.partition).excludes_duplicates(e)),
             _ => records.iter().all(|entry| entry.dot.is_folded_in(epoch)),
         };
         !records.is_empty() && can_go && records.iter().all(is_over)

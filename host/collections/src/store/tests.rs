@@ -4,7 +4,7 @@ use stead_crdt::{Chunk, DeltaBuilder, Write, WriteOrigin};
 use stead_model::{CollectionSettings, CollectionUpdate, CrdtKind};
 
 use super::*;
-use crate::{RedbStorage, backup};
+use crate::{Message, RedbStorage, Reply, UnsentUpdates, backup};
 
 fn open(directory: &Path) -> Store {
     let options = CollectionOptions { log_bytes_min: 500, chunk_bytes: 200, ..Default::default() };
@@ -73,13 +73,28 @@ fn changed_or_missing_row_is_reported() {
     assert!(matches!(open(directory.path()).load(), Err(StorageError::Damaged(_))));
 }
 
-/// `Message` and `Reply` have their lines among the requests between nodes.
 #[test]
-fn stored_forms_have_golden_bytes() {
+fn unsent_updates_are_written_to_a_file() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut store = open(directory.path());
+    let mut durable = found(&mut store);
+    add(&mut store, &mut durable, "sent", 1);
+    let confirmed = &durable.state.version().clone();
+    add(&mut store, &mut durable, "a\"b", 2);
+    let unsent = UnsentUpdates { state: &durable.state, confirmed, now_ms: 5 };
+    store.storage.keep_unsent(&unsent).expect("written");
+    let lines = std::fs::read_to_string(directory.path().join("unsent-updates-5.jsonl"));
+    assert_eq!(lines.expect("read").trim(), r#"{"collection":"tags","key":"a\"b","value":[2]}"#);
+}
+
+#[test]
+fn stored_and_sent_forms_have_golden_bytes() {
     let lines = [
         stead_golden::samples::<Checkpoint>("Checkpoint", &[]),
         stead_golden::samples::<Record>("Record", &[]),
         stead_golden::samples::<Delta>("Delta", &[]),
+        stead_golden::samples::<Message>("Message", &[]),
+        stead_golden::samples::<Reply>("Reply", &[]),
         stead_golden::samples::<Chunk>("Chunk", &[]),
         stead_golden::samples::<backup::Part>("BackupPart", &[]),
         stead_golden::samples::<backup::Position>("BackupPosition", &[]),
@@ -103,7 +118,7 @@ fn hashes_have_golden_bytes() {
     builder.write(&write, usize::MAX).expect("accepted");
     let delta = encode(&builder.finish());
     state.advance();
-    let history = state.next_history().to_be_bytes();
+    let history = [state.next_history(), state.final_history()].map(u128::to_be_bytes).concat();
     let lines = [stead_golden::line("KeyedDelta", &delta), stead_golden::line("History", &history)];
     stead_golden::check("golden/hashes.txt", &lines);
 }
