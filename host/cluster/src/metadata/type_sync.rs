@@ -261,7 +261,7 @@ impl TypeSync {
         types: BTreeMap<EntityType, TypeMetadata>,
     ) -> BTreeMap<EntityType, TypeMetadata> {
         let mut failed = BTreeMap::new();
-        for (entity_type, metadata) in types {
+        for (entity_type, metadata) in in_loading_order(types) {
             if let Some(version) = metadata.current()
                 && let Err(error) = self.ensure_component(version.component, None).await
             {
@@ -356,6 +356,15 @@ impl TypeSync {
     }
 }
 
+/// Collections come first: they need no compilation, and the handlers of other types read them.
+fn in_loading_order(types: BTreeMap<EntityType, TypeMetadata>) -> Vec<(EntityType, TypeMetadata)> {
+    let mut types = Vec::from_iter(types);
+    types.sort_by_key(|(_, metadata)| {
+        metadata.current().is_none_or(|version| version.manifest.collection.is_none())
+    });
+    types
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
@@ -371,6 +380,27 @@ mod tests {
         rpc::node_transport::NodeTransport,
         test_consensus::{EmptyCatalog, TestConsensus},
     };
+
+    #[test]
+    fn collections_wait_for_no_compilation() {
+        let deployed = |manifest: serde_json::Value| {
+            let version = serde_json::json!({
+                "version": 1, "component": "07".repeat(32), "component-bytes": 1, "deployed-at": 1, "manifest": manifest,
+            });
+            let metadata = serde_json::json!({"current": 1, "last": 1, "versions": [version]});
+            let name = manifest["type"].as_str().expect("a name").parse().expect("a type");
+            (name, serde_json::from_value(metadata).expect("metadata"))
+        };
+        let types = [
+            deployed(serde_json::json!({"type": "cart"})),
+            deployed(serde_json::json!({"type": "likes", "collection": {"kind": "counter"}})),
+        ];
+        let ordered = in_loading_order(types.into());
+        assert_eq!(
+            Vec::from_iter(ordered.iter().map(|(name, _)| name.as_str())),
+            ["likes", "cart"]
+        );
+    }
 
     /// A node that was still compiling a new type reported it as unknown, so callers gave up.
     #[tokio::test(flavor = "multi_thread")]
