@@ -7,7 +7,7 @@ use std::{
 
 use serde::Deserialize;
 use serde_json::Value;
-use stead_api::{DeployedType, NodeStatus};
+use stead_api::{DeployedType, NodeStatus, VersionInfo};
 use stead_client::{Client, Request};
 use stead_schemas::{
     Interface,
@@ -51,10 +51,9 @@ pub async fn breaking_changes(
 ) -> Result<Vec<String>, CliError> {
     let readable = ReadableEvents::new(new.description);
     let Some(DeployedType { manifest, description, .. }) = deployed else {
-        return match was_deployed(admin, new, screen).await? {
-            true => unreadable_events(admin, new.name(), &readable, &[], screen).await,
-            false => Ok(Vec::new()),
-        };
+        let Some(last) = last_version(admin, new).await? else { return Ok(Vec::new()) };
+        lost_authentication(&last, new).into_iter().for_each(|warning| screen.warning(warning));
+        return unreadable_events(admin, new.name(), &readable, &[], screen).await;
     };
     let mut changes = find_caller_conflicts(Interface { manifest, description }, new);
     let conflicts: Vec<_> =
@@ -74,24 +73,36 @@ pub async fn breaking_changes(
     Ok(changes)
 }
 
-/// Whether a name that is not deployed has earlier versions. Warns if their data loses its authentication.
-pub async fn was_deployed(
+/// The breaking changes of a collection that is not deployed. If it was, its keys still exist.
+pub async fn changes_of_undeployed_collection(
     admin: &Client,
     new: Interface<'_>,
     screen: &Screen,
-) -> Result<bool, CliError> {
-    let versions = match fetch_versions(admin, &new.manifest.entity_type).await {
-        Err(error) if error.exit_code == ExitCode::NotFound => return Ok(false),
-        versions => versions?,
-    };
-    let was_protected = versions.last().is_some_and(|last| last.has_authentication);
-    if was_protected && new.manifest.authentication.is_none() {
-        screen.warning(format_args!(
+) -> Result<Vec<String>, CliError> {
+    let Some(last) = last_version(admin, new).await? else { return Ok(Vec::new()) };
+    let name = new.name();
+    screen.warning(format_args!(
+        "{name} was undeployed; its keys return, but only `stead rollback {name} --to {}` restores its settings",
+        last.version
+    ));
+    Ok(Vec::from_iter(lost_authentication(&last, new)))
+}
+
+/// The last version of a name that is not deployed, if it has one.
+async fn last_version(admin: &Client, new: Interface<'_>) -> Result<Option<VersionInfo>, CliError> {
+    match fetch_versions(admin, &new.manifest.entity_type).await {
+        Err(error) if error.exit_code == ExitCode::NotFound => Ok(None),
+        versions => Ok(versions?.pop()),
+    }
+}
+
+fn lost_authentication(last: &VersionInfo, new: Interface<'_>) -> Option<String> {
+    (last.has_authentication && new.manifest.authentication.is_none()).then(|| {
+        format!(
             "{} had authentication before it was undeployed; now anyone can call it",
             new.name()
-        ));
-    }
-    Ok(true)
+        )
+    })
 }
 
 /// Describes the first unreadable event of each kind. If the time is up, the `conflicts` of the schemas count, too.

@@ -12,7 +12,7 @@ use stead_terminal::{CliError, ExitCode, Screen, bytes_bar, escape_controls, spi
 
 use crate::{
     Component,
-    compatibility::{breaking_changes, was_deployed},
+    compatibility::{breaking_changes, changes_of_undeployed_collection},
 };
 
 /// The minimum timeout of a deployment: the node compiles the component meanwhile.
@@ -86,7 +86,7 @@ pub async fn deploy(
             }
         }
         None if is_topic => Ok(Vec::new()),
-        None if is_collection => was_deployed(admin, new, screen).await.map(|_| Vec::new()),
+        None if is_collection => changes_of_undeployed_collection(admin, new, screen).await,
         _ => breaking_changes(admin, previous.as_ref(), new, screen).await,
     };
     let breaking_changes = match changes {
