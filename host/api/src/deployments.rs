@@ -147,8 +147,8 @@ pub enum DeployError {
     /// The component can't run on this host.
     #[error("{0}")]
     Component(String),
-    /// The manifest doesn't fit the component.
-    #[error("the manifest does not fit the component: {0}")]
+    /// The manifest doesn't fit the component, or the earlier versions.
+    #[error("the manifest is refused: {0}")]
     Manifest(String),
     /// The component has not been uploaded.
     #[error("component {0} is unknown; upload it first")]

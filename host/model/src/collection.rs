@@ -91,15 +91,20 @@ impl CollectionSettings {
         self.fields.get(field).copied().or(self.values)
     }
 
-    /// Whether the data that was written under earlier settings has the kinds of these settings.
+    /// What data has a kind under earlier settings that these settings don't give it.
     #[must_use]
-    pub fn keeps_kinds_of(&self, earlier: &Self) -> bool {
-        let is_kept = |field: &String| {
-            earlier.kind_of_field(field).is_none_or(|kind| self.kind_of_field(field) == Some(kind))
-        };
-        self.kind == earlier.kind
-            && earlier.values.is_none_or(|kind| self.values == Some(kind))
-            && self.fields.keys().chain(earlier.fields.keys()).all(is_kept)
+    pub fn lost_kind(&self, earlier: &Self) -> Option<String> {
+        if self.kind != earlier.kind {
+            return Some(format!("its keys have the kind {}", earlier.kind));
+        }
+        if let Some(kind) = earlier.values.filter(|kind| self.values != Some(*kind)) {
+            return Some(format!("its unlisted fields have the kind {kind}"));
+        }
+        self.fields.keys().chain(earlier.fields.keys()).find_map(|field| {
+            let kind = earlier.kind_of_field(field)?;
+            (self.kind_of_field(field) != Some(kind))
+                .then(|| format!("its field {field:?} has the kind {kind}"))
+        })
     }
 
     /// Returns what is wrong with the settings.
@@ -146,12 +151,17 @@ mod tests {
     #[test]
     fn fields_can_be_added_but_not_changed() {
         let earlier = map(None, json!({"a": "set"}));
-        assert!(map(Some("flag"), json!({"a": "set", "b": "counter"})).keeps_kinds_of(&earlier));
-        assert!(map(Some("set"), json!({})).keeps_kinds_of(&earlier));
-        assert!(!map(None, json!({"a": "flag"})).keeps_kinds_of(&earlier));
-        assert!(!CollectionSettings::new(CrdtKind::Set).keeps_kinds_of(&earlier));
+        assert_eq!(
+            map(Some("flag"), json!({"a": "set", "b": "counter"})).lost_kind(&earlier),
+            None
+        );
+        assert_eq!(map(Some("set"), json!({})).lost_kind(&earlier), None);
+        let lost = Some("its field \"a\" has the kind set".to_owned());
+        assert_eq!(map(None, json!({"a": "flag"})).lost_kind(&earlier), lost);
+        assert_eq!(map(None, json!({"b": "set"})).lost_kind(&earlier), lost);
+        assert!(CollectionSettings::new(CrdtKind::Set).lost_kind(&earlier).is_some());
         let open = map(Some("flag"), json!({}));
-        assert!(!map(Some("flag"), json!({"a": "set"})).keeps_kinds_of(&open));
+        assert!(map(Some("flag"), json!({"a": "set"})).lost_kind(&open).is_some());
     }
 
     #[test]

@@ -92,8 +92,10 @@ impl CollectionUpdate {
             (Some(_), kind) => return Err(format!("a {kind} has no fields; only a map has")),
         };
         let expected = match (kind, &self.action) {
-            (CrdtKind::Flag, UpdateAction::Set(value)) if matches!(&**value, "true" | "false") => {
-                return Ok(kind);
+            (CrdtKind::Flag, UpdateAction::Set(value)) => {
+                let refusal =
+                    || "the value of a flag is true or false, without anything around it".into();
+                return matches!(&**value, "true" | "false").then_some(kind).ok_or_else(refusal);
             }
             (_, UpdateAction::Delete)
             | (CrdtKind::Counter, UpdateAction::Increment(_))

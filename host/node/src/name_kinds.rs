@@ -21,10 +21,9 @@ pub(crate) fn find_conflict(
     }
     let settings = manifest.collection.as_ref()?;
     let mut others = earlier.iter().filter_map(|version| version.manifest.collection.as_ref());
-    let changed = others.find(|earlier| !settings.keeps_kinds_of(earlier))?;
+    let lost = others.find_map(|earlier| settings.lost_kind(earlier))?;
     Some(format!(
-        "the collection {name} is a {}, and its kind and those of its fields can't change; choose another name",
-        changed.kind
+        "the kinds in the collection {name} can't change, and {lost}; keep that, or choose another name"
     ))
 }
 

@@ -47,7 +47,10 @@ impl NetworkFaults {
         self.gossip
             .block(addresses.collect())
             .map_err(|error| ClusterChangeError::Unavailable(error.to_string()))?;
-        tracing::warn!(nodes = nodes.len(), "fault injection: this node is cut off from others");
+        match nodes.len() {
+            0 => tracing::info!("fault injection: this node reaches all others again"),
+            nodes => tracing::warn!(nodes, "fault injection: this node is cut off from others"),
+        }
         self.blocked.set(nodes);
         Ok(())
     }

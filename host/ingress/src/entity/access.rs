@@ -70,6 +70,16 @@ pub async fn authenticate_reader(
 impl SharedData {
     /// Checks that the caller has the `read-scope` of each type that the data comes from.
     pub async fn authorize(&self, ingress: &Ingress, token: Option<&str>) -> Result<(), Problem> {
+        if let Self::Collection(name) | Self::CollectionKey(name) = self {
+            let table = ingress.type_table.get(ingress.service.types());
+            if table.collection(name.as_str()).is_none() {
+                let detail = format!("the collection {name} is not deployed at present");
+                return Err(service_errors::unknown_collection_problem(
+                    detail,
+                    &table.collection_names,
+                ));
+            }
+        }
         let sources = match self {
             Self::Events(name) | Self::Collection(name) => vec![name.clone()],
             Self::CollectionKey(name) => {

@@ -219,8 +219,11 @@ pub(super) fn wrong_method(detail: String, allowed_methods: &str) -> Problem {
 
 fn unknown_route(table: &TypeTable, detail: &str) -> Problem {
     let common = ["POST /entities/{type}/{id}/{command}", "GET /entities/{type}/{id}/{query}"];
+    let collections =
+        (!table.collection_names.is_empty()).then_some("GET, POST /collections/{name}/{key}");
     let custom_routes = table.custom_routes.known_routes.iter().map(String::as_str);
-    let known: Vec<&str> = common.into_iter().chain(custom_routes).take(100).collect();
+    let known: Vec<&str> =
+        common.into_iter().chain(collections).chain(custom_routes).take(100).collect();
     Problem::new(StatusCode::NOT_FOUND, "unknown-route", detail).with("known", &known)
 }
 

@@ -75,6 +75,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
             (built_in_component(name, collection::COMPONENT), args.kinds.complete(manifest)?)
         }
         (None, None) => {
+            refuse_lone_manifest(args)?;
             let (component, directory) = find_component(args, &session).await?;
             (component, find_manifest(args, &directory)?)
         }
@@ -99,6 +100,20 @@ impl Args {
     fn must_build(&self) -> bool {
         self.build || self.build_command.is_some()
     }
+}
+
+/// Explains the manifest of a collection without `--collection`.
+fn refuse_lone_manifest(args: &Args) -> Result<(), CliError> {
+    let is_of_collection = |path: &&PathBuf| {
+        let any_name = "a".parse().ok();
+        read_manifest(path, any_name.as_ref()).is_ok_and(|manifest| manifest.collection.is_some())
+    };
+    let mut files =
+        args.manifest.iter().chain(has_extension(&args.path, "toml").then_some(&args.path));
+    let Some(path) = files.find(is_of_collection) else { return Ok(()) };
+    Err(CliError::usage(format!("{} is the manifest of a collection", path.display())).hint(
+        format!("deploy it with `stead deploy --collection NAME --manifest {}`", path.display()),
+    ))
 }
 
 /// Returns the component and the directory in which to look for its manifest.

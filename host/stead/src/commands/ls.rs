@@ -88,6 +88,9 @@ async fn show_type(session: &Session, name: &EntityType) -> Result<(), CliError>
     if let Some(collection) = &deployed.manifest.collection {
         overview.add("collection", name.to_string());
         settings::add_rows(&mut overview, collection);
+        let issuer = deployed.manifest.authentication.as_ref().map(|tokens| &tokens.issuer);
+        overview
+            .add("authentication", issuer.map_or("none".into(), |of| format!("tokens of {of}")));
         overview.add("version", deployed.version.to_string());
         overview.add("deployed", format_timestamp(deployed.deployed_at));
         return session.screen.table(&overview);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde_json::json;
 use stead_config::{NodeUrl, duration};
-use stead_model::{CollectionSettings, CrdtKind, EntityType, Manifest};
+use stead_model::{CollectionSettings, CrdtKind, EntityType, Manifest, collection};
 use stead_terminal::{CliError, Table, format_count};
 
 const FIELD_KINDS: [&str; 5] = ["counter", "flag", "register", "multi-value-register", "set"];
@@ -46,7 +46,9 @@ impl KindFlags {
             return Err(CliError::usage(format!("the map {name} needs the kind of its fields"))
                 .hint("--values KIND sets it for all fields, and a manifest for each field"));
         }
-        Ok(Manifest { collection: Some(settings), ..manifest })
+        let manifest = Manifest { collection: Some(settings), ..manifest };
+        let checked = manifest.check(&collection::description());
+        checked.map(|()| manifest).map_err(|error| CliError::usage(error.to_string()))
     }
 }
 
