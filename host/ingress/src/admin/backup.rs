@@ -4,7 +4,7 @@ use axum::extract::{Request, State};
 
 use super::{
     AdminRoutes, AdminState,
-    extract::{AdminResult, read_body},
+    extract::{AdminResult, Binary, read_body},
 };
 use crate::{problem::Problem, routes::routes, service_errors::call_problem};
 
@@ -14,8 +14,8 @@ pub fn routes() -> AdminRoutes {
 
 /// Reads data for `stead backup`. The body is a `BackupRequest`, encoded with postcard.
 #[utoipa::path(post, path = "/backup",
-    security(("token" = ["read"])), request_body(content_type = "application/octet-stream"),
-    responses((status = 200, content_type = "application/octet-stream")))]
+    security(("token" = ["read"])), request_body(content = Binary, content_type = "application/octet-stream"),
+    responses((status = 200, body = Binary, content_type = "application/octet-stream")))]
 pub async fn read(State(admin): State<AdminState>, request: Request) -> AdminResult<Vec<u8>> {
     let body = read_body(&admin, request, admin.options.json_bytes_max).await?;
     let request = postcard::from_bytes(&body.bytes).map_err(|_| {

@@ -9,7 +9,7 @@ use stead_api::ComponentInfo;
 
 use super::{
     AdminRoutes, AdminState,
-    extract::{AdminResult, read_body},
+    extract::{AdminResult, Binary, read_body},
 };
 use crate::{problem::Problem, routes::routes};
 
@@ -19,7 +19,8 @@ pub fn routes() -> AdminRoutes {
 
 /// Uploads a component. The body is its Wasm.
 #[utoipa::path(post, path = "/components",
-    request_body(content_type = "application/wasm"), responses((status = 201, body = ComponentInfo)))]
+    request_body(content((Binary = "application/wasm"), (Binary = "application/octet-stream"))),
+    responses((status = 201, body = ComponentInfo)))]
 pub async fn upload(
     State(admin): State<AdminState>,
     request: Request,

@@ -17,6 +17,11 @@ use crate::{
 /// The result of a handler.
 pub type AdminResult<T> = Result<T, Problem>;
 
+/// Bytes. Generators of clients skip a body without a schema.
+#[derive(utoipa::ToSchema)]
+#[schema(value_type = String, format = Binary)]
+pub struct Binary(#[expect(dead_code, reason = "only the schema is used")] Vec<u8>);
+
 /// `{type}` of the path.
 pub struct PathType(pub EntityType);
 
