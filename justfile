@@ -15,8 +15,8 @@ gate *parts:
 # Lint and test one crate: `just check journal`
 [group("check")]
 check crate *filter:
-    cargo clippy --package "stead-$1" --all-targets -- --deny warnings
-    cargo test --package "stead-$1" -- "${@:2}"
+    cargo clippy --package "stead-${1#stead-}" --all-targets -- --deny warnings
+    cargo test --package "stead-${1#stead-}" -- "${@:2}"
 
 # Lint and test the commands of the program
 [group("check")]
