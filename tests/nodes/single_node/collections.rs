@@ -225,8 +225,11 @@ async fn keys_need_a_token_and_listings_its_scope() {
     let open = format!("deploy --collection likes --manifest {}", manifest.display());
     fails(&node, &open, 10, "authentication was removed").await;
     succeeds(&node, "undeploy likes").await;
-    let reopened = stead(&node, &Vec::from_iter(open.split(' '))).await;
-    assert!(reopened.exit == 0 && reopened.stderr.contains("anyone can call it"), "{reopened:?}");
+    fails(&node, &open, 10, "anyone can call it").await;
+    fails(&node, &open.replace("--collection likes ", ""), 2, "--collection NAME").await;
+    succeeds(&node, "rollback likes --to 1").await;
+    assert_eq!(node.get("/collections/likes/a").await.status, 401);
+    assert!(succeeds(&node, "ls likes").await.contains("tokens of"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -237,6 +240,7 @@ async fn command_line_deploys_and_keeps_the_kind() {
     fails(&node, "deploy --topic users --kind set", 2, "cannot be used with").await;
     fails(&node, "deploy --collection users", 2, "--kind is counter").await;
     fails(&node, "deploy --collection users --kind map", 2, "--values").await;
+    fails(&node, "deploy --collection users --kind set --values flag", 2, "only a map").await;
     let deployed = succeeds(&node, "deploy --collection users --kind map --values flag").await;
     let example = deployed.split('\'').nth(1).expect("an example");
     assert_stored(&update(&node, "users/1", example).await);
@@ -253,7 +257,7 @@ async fn command_line_deploys_and_keeps_the_kind() {
     std::fs::write(&manifest, settings).expect("written");
     succeeds(&node, &format!("deploy --collection users --manifest {}", manifest.display())).await;
     assert_eq!(json_of(&node, "deploy --collection users --kind map").await["unchanged"], true);
-    assert!(succeeds(&node, "ls users").await.contains("most keys    1\n"));
+    assert!(succeeds(&node, "ls users").await.contains("most keys       1\n"));
     problem(&update(&node, "users/2", example).await, 409, "limit-reached");
     fails(&node, "rollback users", 5, "deploy the earlier manifest again").await;
 
@@ -280,6 +284,9 @@ async fn command_line_reads_updates_and_clears() {
     let context = repeated["context"].as_str().expect("a context");
     let get = format!("collections get likes a/é&1 --context {context} --consistency majority");
     assert_eq!(json_of(&node, &get).await["value"], 9_007_199_254_740_993_u64);
+    // Without `--key`, the update has a generated one.
+    succeeds(&node, r#"collections update likes a/é&1 {"increment":0}"#).await;
+    assert_eq!(json_of(&node, "collections").await["request-records"], 2);
     fails(&node, "collections get likes b", 5, "has no key").await;
     fails(&node, r#"collections update likes b {"set":1}"#, 1, "the update of a counter").await;
 
@@ -296,8 +303,8 @@ async fn command_line_reads_updates_and_clears() {
         (&page["keys"], &page["next"]),
         (&json!([{"key": "n-0000", "value": 1}]), &json!("n-0000"))
     );
-    assert!(succeeds(&node, "collections list likes").await.contains("a/é&1   9007199254740993"));
-    assert!(succeeds(&node, "collections").await.contains("likes       counter  1,002"));
+    assert_row(&succeeds(&node, "collections list likes").await, "a/é&1 9007199254740993");
+    assert_row(&succeeds(&node, "collections").await, "likes counter 1,002");
     let metrics = node.admin_get("/metrics").await.text();
     assert!(metrics.contains("stead_collection_keys{collection=\"likes\"} 1002"), "{metrics}");
 
@@ -330,6 +337,14 @@ async fn update(node: &Node, key: &str, body: &str) -> Response {
 #[track_caller]
 fn assert_stored(response: &Response) {
     assert!(response.status.is_success(), "{}", response.text());
+}
+
+/// Expects a row of a table that begins with these words.
+#[track_caller]
+fn assert_row(table: &str, words: &str) {
+    let words = Vec::from_iter(words.split(' '));
+    let mut rows = table.lines().map(|line| Vec::from_iter(line.split_whitespace()));
+    assert!(rows.any(|row| row.starts_with(&words)), "{words:?} is missing in\n{table}");
 }
 
 /// Runs `stead`, and returns its standard output. Spaces separate the arguments.

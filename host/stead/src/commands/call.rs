@@ -47,7 +47,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     if let Some(deadline_ms) = args.deadline_ms {
         request = request.header(DEADLINE_MS, HeaderValue::from(deadline_ms));
     }
-    let key = idempotency_key(args.key.as_deref(), args.retry)?;
+    let key = idempotency_key(args.key.as_deref(), args.retry > 0)?;
     let request = with_idempotency_key(request, key.as_deref())?;
     let sent =
         send_with_retries(&session.ingress, &action, &request, args.retry, &session.screen).await;
@@ -62,13 +62,13 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
 
 /// The key of `--key`, or a generated one if the command may be retried. All attempts must
 /// have the same key, and a lost response can't tell the id that the node generated.
-pub fn idempotency_key(key: Option<&str>, retries: u32) -> Result<Option<String>, CliError> {
-    let key = match (key, retries) {
+pub fn idempotency_key(key: Option<&str>, may_retry: bool) -> Result<Option<String>, CliError> {
+    let key = match (key, may_retry) {
         (Some(key), _) => {
             RequestId::parse(key).map_err(|error| CliError::usage(error.to_string()))?
         }
-        (None, 0) => return Ok(None),
-        (None, _) => generate_request_id(),
+        (None, false) => return Ok(None),
+        (None, true) => generate_request_id(),
     };
     Ok(Some(key.to_string()))
 }

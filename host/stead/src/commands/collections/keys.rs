@@ -78,7 +78,7 @@ pub struct UpdateArgs {
     /// The update, as in '{"increment": 1}' or '{"delete": true}': JSON, @FILE, or - for standard input
     #[arg(value_name = "UPDATE")]
     update: String,
-    /// Idempotency key; an update counts once per key
+    /// Idempotency key; an update counts once per key [default: a generated one]
     #[arg(long = "key", value_name = "IDEMPOTENCY_KEY")]
     idempotency_key: Option<String>,
 }
@@ -153,7 +153,8 @@ pub async fn update(args: &UpdateArgs, session: &Session) -> Result<(), CliError
     if let Some(update) = arguments::argument(Some(&args.update), None)? {
         request = request.body(update.content_type, update.body);
     }
-    let idempotency_key = call::idempotency_key(args.idempotency_key.as_deref(), call.retry)?;
+    // The node generates no key for an update, so an unknown outcome could not be repeated without one.
+    let idempotency_key = call::idempotency_key(args.idempotency_key.as_deref(), true)?;
     let request = call::with_idempotency_key(request, idempotency_key.as_deref())?;
     let sent = call.send(session, &action, request).await;
     let response = sent.map_err(|error| call::naming_key(error, idempotency_key.as_deref()))?;
