@@ -38,6 +38,7 @@ assert call("probe", "Echo", id="1", argument={"ratio": 0.5, "flag": False, "ite
 
 assert call("health", "Check").status == call("health", "Check", service="stead.cart.Cart").status == 1
 assert failure(call, "health", "Check", service="stead.none.None") == ("NOT_FOUND", "unknown-service")
+assert "profiles" not in services, "a collection has no service"
 
 zero = {"sku": "tea", "unit_price": 1, "quantity": 0}
 assert failure(call, "cart", "AddItem", id="1", argument=zero) == ("FAILED_PRECONDITION", "quantity-out-of-range")

@@ -22,6 +22,9 @@ async fn check(script: &str) {
     node.deploy(&component("account", "c"), &json!({"type": "c-account"})).await;
     let manifest = json!({"type": "probe", "mcp": true, "internal-commands": ["misbehave", "notify", "add", "observe", "count", "tag", "untag", "read-late"]});
     node.deploy(&guest("probe"), &manifest).await;
+    let map = json!({"kind": "map", "fields": {"name": "register", "visits": "counter"}});
+    let manifest = json!({"type": "profiles", "collection": map});
+    node.deploy_bytes(stead_model::collection::COMPONENT, &manifest).await;
     let mut command = shell(
         fixture.path(),
         &format!(
