@@ -6,7 +6,7 @@ use stead_crdt::Sweep;
 
 use crate::{Collections, blocking::run_blocking, replica::Work};
 
-/// The pause between two sweeps, and its growth for each key that a sweep examines. So sweeps take about 1 % of a core.
+/// The pause between two sweeps, and its growth for each key that a sweep examines. So sweeps take a few percent of a core.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 const INTERVAL_PER_KEY: Duration = Duration::from_micros(10);
 /// The most keys that one sweep removes. If there are more, the next sweep follows at once.

@@ -117,10 +117,6 @@ pub(crate) fn find<'a>(entries: &'a [Entry], element: Element<'_>) -> &'a [Entry
 /// Adds an entry at its place, unless the key has it.
 pub(crate) fn insert(entries: &mut Vec<Entry>, entry: Entry) {
     if let Err(at) = entries.binary_search_by(|other| other.identity().cmp(&entry.identity())) {
-        // Most keys have very few entries, and there may be millions of keys.
-        if entries.len() < 8 {
-            entries.reserve_exact(1);
-        }
         entries.insert(at, entry);
     }
 }

@@ -1,6 +1,10 @@
 //! The keys of a collection, in the order of their bytes.
 
-use std::{cmp::Ordering, ops::Bound, sync::Arc};
+use std::{
+    cmp::Ordering,
+    ops::{Bound, Deref},
+    sync::Arc,
+};
 
 use equivalent::{Comparable, Equivalent};
 use imbl::OrdMap;
@@ -9,10 +13,20 @@ use crate::entry::Entry;
 
 /// The bytes of a key that are in the tree's nodes.
 const HEAD_BYTES: usize = 16;
+/// The most entries that an edit copies. More of them are edited in place.
+const FEW_MAX: usize = 8;
 
 /// A persistent B-tree from keys to their entries.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct KeyMap(OrdMap<Key<Arc<str>>, Arc<Vec<Entry>>>);
+pub(crate) struct KeyMap(OrdMap<Key<Arc<str>>, Entries>);
+
+/// The entries of a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Entries {
+    /// Most keys have very few entries. One allocation saves memory, and a cache miss in each read.
+    Few(Arc<[Entry]>),
+    Many(Arc<Vec<Entry>>),
+}
 
 /// With a million keys, following the pointer to a text is a cache miss. The head decides most comparisons without that.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,24 +43,29 @@ impl KeyMap {
         self.0.len()
     }
 
-    pub fn get(&self, key: &str) -> Option<&Arc<Vec<Entry>>> {
+    pub fn get(&self, key: &str) -> Option<&Entries> {
         self.0.get(&Sought(Key::new(key)))
     }
 
-    pub fn get_mut(&mut self, key: &str) -> Option<&mut Arc<Vec<Entry>>> {
-        self.0.get_mut(&Sought(Key::new(key)))
-    }
-
-    pub fn insert(&mut self, key: Arc<str>, entries: Vec<Entry>) {
-        self.0.insert(Key::new(key), Arc::new(entries));
-    }
-
-    pub fn remove(&mut self, key: &str) {
-        self.0.remove(&Sought(Key::new(key)));
+    /// Changes the entries of a key. A key without entries isn't stored.
+    pub fn edit(&mut self, key: &Arc<str>, change: impl FnOnce(&mut Vec<Entry>)) {
+        let sought = Sought(Key::new(key));
+        if let Some(entries) = self.0.get_mut(&sought) {
+            entries.edit(change);
+            if entries.is_empty() {
+                self.0.remove(&sought);
+            }
+            return;
+        }
+        let mut entries = Vec::new();
+        change(&mut entries);
+        if !entries.is_empty() {
+            self.0.insert(Key::new(Arc::clone(key)), entries.into());
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &[Entry])> {
-        self.0.iter().map(|(key, entries)| (&key.text, entries.as_slice()))
+        self.0.iter().map(|(key, entries)| (&key.text, &**entries))
     }
 
     pub fn iter_from<'a>(
@@ -54,7 +73,39 @@ impl KeyMap {
         start: Bound<&str>,
     ) -> impl Iterator<Item = (&'a Arc<str>, &'a [Entry])> + use<'a> {
         let range = (start.map(|key| Sought(Key::new(key))), Bound::Unbounded);
-        self.0.range::<_, Sought<'_>>(range).map(|(key, entries)| (&key.text, entries.as_slice()))
+        self.0.range::<_, Sought<'_>>(range).map(|(key, entries)| (&key.text, &**entries))
+    }
+}
+
+impl Entries {
+    fn edit(&mut self, change: impl FnOnce(&mut Vec<Entry>)) {
+        let mut entries = match self {
+            Self::Few(entries) => entries.to_vec(),
+            Self::Many(entries) => std::mem::take(Arc::make_mut(entries)),
+        };
+        change(&mut entries);
+        *self = entries.into();
+    }
+}
+
+impl From<Vec<Entry>> for Entries {
+    fn from(entries: Vec<Entry>) -> Self {
+        if entries.len() <= FEW_MAX {
+            Self::Few(entries.into())
+        } else {
+            Self::Many(entries.into())
+        }
+    }
+}
+
+impl Deref for Entries {
+    type Target = [Entry];
+
+    fn deref(&self) -> &[Entry] {
+        match self {
+            Self::Few(entries) => entries,
+            Self::Many(entries) => entries,
+        }
     }
 }
 

@@ -49,6 +49,16 @@ impl<'a> KeyView<'a> {
 
     /// The value as JSON. `None` if all elements were removed, or have expired.
     pub fn json(self, now_ms: u64) -> Option<String> {
+        // Handlers read this case most often.
+        if let ([entry @ Entry { field: None, .. }], []) = (self.entries, self.duplicates) {
+            match &entry.content {
+                _ if entry.is_expired(now_ms) => return None,
+                Content::Total { amount, .. } => return Some(amount.to_string()),
+                Content::Register(value) => return Some(value.as_ref().to_owned()),
+                Content::Flag(flag) => return Some(flag.to_string()),
+                _ => {}
+            }
+        }
         let mut json = String::new();
         for entries in self.entries.chunk_by(|a, b| a.field == b.field) {
             let Some(value) = self.field_json(entries, now_ms) else { continue };

@@ -9,13 +9,13 @@ use crate::{
     CausalContext, Delta, Dot, EPOCHS_TO_FOLD, VersionVector, counter,
     delta::Change,
     entry::{self, Content, Entry, NEVER},
-    key_map::KeyMap,
+    key_map::{Entries, KeyMap},
     key_view::KeyView,
     request_record::{COMPLETIONS, Completion, Duplicates, REQUESTS},
 };
 
 /// The memory of a key without its text and its entries.
-const KEY_OVERHEAD_BYTES: usize = 150;
+const KEY_OVERHEAD_BYTES: usize = 130;
 
 /// A copy of all collections. A clone takes constant time, and shares what neither changes.
 ///
@@ -53,7 +53,7 @@ pub struct Usage {
 
 /// Changes whenever the entries of a key do.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct KeyVersion(Option<Arc<Vec<Entry>>>);
+pub struct KeyVersion(Option<Entries>);
 
 impl Usage {
     fn of(key: &str, entries: &[Entry]) -> Self {
@@ -276,7 +276,7 @@ impl State {
         })
     }
 
-    fn stored(&self, collection: &str, key: &str) -> Option<&Arc<Vec<Entry>>> {
+    fn stored(&self, collection: &str, key: &str) -> Option<&Entries> {
         self.collections.get(collection)?.entries.get(key)
     }
 
@@ -316,20 +316,18 @@ impl State {
         change: impl FnOnce(&mut Vec<Entry>),
     ) {
         let keys = self.collections.entry(Arc::clone(collection)).or_default();
-        let mut new = Vec::new();
-        let entries = keys.entries.get_mut(key).map_or(&mut new, Arc::make_mut);
-        let find_duplicates = |records: &[Entry]| match &**collection == REQUESTS {
-            true => Duplicates::among(records),
-            false => Vec::new(),
+        let measure = |entries: &[Entry]| {
+            let duplicates = (&**collection == REQUESTS).then(|| Duplicates::among(entries));
+            (Usage::of(key, entries), duplicates.unwrap_or_default())
         };
-        let (before, old_duplicates) = (Usage::of(key, entries), find_duplicates(entries));
-        change(entries);
-        let (after, new_duplicates) = (Usage::of(key, entries), find_duplicates(entries));
-        match (before.keys, after.keys) {
-            (0, 1) => keys.entries.insert(Arc::clone(key), new),
-            (1, 0) => keys.entries.remove(key),
-            _ => {}
-        }
+        let mut measured = Default::default();
+        let change = |entries: &mut Vec<Entry>| {
+            let before = measure(entries);
+            change(entries);
+            measured = (before, measure(entries));
+        };
+        keys.entries.edit(key, change);
+        let ((before, old_duplicates), (after, new_duplicates)) = measured;
         keys.usage.replace(before, after);
         assert_eq!(keys.usage.keys, keys.entries.len(), "a stored key has entries");
         if keys.usage.keys == 0 {
