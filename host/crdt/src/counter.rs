@@ -5,8 +5,8 @@
 
 use crate::{
     Dot,
+    duplicates::Duplicates,
     entry::{self, Content, Entry, NEVER, Reset},
-    request_record::Duplicates,
 };
 
 /// The entries of one counter.

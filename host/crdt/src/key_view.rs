@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, fmt::Write as _};
 use crate::{
     Dot,
     counter::Counter,
+    duplicates::Duplicates,
     entry::{self, Content, Entry},
-    request_record::Duplicates,
 };
 
 /// A key in one copy.

@@ -17,6 +17,7 @@ mod counter;
 mod delta;
 mod delta_builder;
 mod dot;
+mod duplicates;
 mod entry;
 mod key_map;
 mod key_view;

@@ -8,10 +8,11 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::{
     CausalContext, Delta, Dot, EPOCHS_TO_FOLD, VersionVector, counter,
     delta::Change,
+    duplicates::Duplicates,
     entry::{self, Content, Entry, NEVER},
     key_map::{Entries, KeyMap},
     key_view::KeyView,
-    request_record::{COMPLETIONS, Completion, Duplicates, REQUESTS},
+    request_record::{COMPLETIONS, Completion, REQUESTS},
 };
 
 /// The memory of a key without its text and its entries.

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 use stead_model::{CollectionSettings, CrdtKind};
 
-use crate::{Interface, openapi::problem};
+use crate::{Interface, problem::problem};
 
 /// An operation of a path, without what all operations of a collection have.
 struct Operation {

@@ -17,6 +17,7 @@ mod example;
 mod interface;
 mod names;
 pub mod openapi;
+mod problem;
 pub mod protobuf;
 mod schema;
 mod shape;

@@ -4,7 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::{Content, Endpoint, Interface, Shape, collection_paths, definitions::Definitions};
+use crate::{
+    Content, Endpoint, Interface, Shape, collection_paths,
+    definitions::Definitions,
+    problem::{problem, problem_schema},
+};
 
 /// The document for some types. `version` identifies their deployed versions.
 #[must_use]
@@ -193,27 +197,5 @@ fn idempotency_key() -> Value {
         "in": "header",
         "description": "A command with this key is executed once. A repetition gets the first reply.",
         "schema": {"type": "string"},
-    })
-}
-
-/// The response with an error.
-pub(crate) fn problem(description: &str) -> Value {
-    let schema = json!({"$ref": "#/components/schemas/Problem"});
-    json!({"description": description, "content": {"application/problem+json": {"schema": schema}}})
-}
-
-fn problem_schema() -> Value {
-    json!({
-        "type": "object",
-        "description": "An error, as RFC 9457 defines it.",
-        "required": ["type", "title", "status", "code", "detail"],
-        "properties": {
-            "type": {"type": "string"},
-            "title": {"type": "string"},
-            "status": {"type": "integer"},
-            "code": {"type": "string", "description": "The name of the error, for programs."},
-            "detail": {"type": "string", "description": "What is wrong, for people."},
-            "details": {"description": "Additional data of a rejection."},
-        },
     })
 }
