@@ -164,7 +164,8 @@ impl<'a> DeltaBuilder<'a> {
         let keys_max = settings.keys_max;
         if view.entries.is_empty() && self.state.usage(collection).keys as u64 >= keys_max {
             return limit(format!(
-                "{collection} has {keys_max} keys; delete some, or raise keys-max"
+                "{collection} has {keys_max} keys; delete some, or raise keys-max; deleted and \
+                 expired keys count until they are cleaned up, usually within seconds"
             ));
         }
         if element.is_empty()
@@ -181,10 +182,12 @@ impl<'a> DeltaBuilder<'a> {
         if growth > 0 && text_bytes(view.entries) + growth > KEY_CONTENT_BYTES_MAX {
             return limit(format!("a key may have {KEY_CONTENT_BYTES_MAX} bytes; use more keys"));
         }
-        if let UpdateAction::Increment(amount) = update.action
-            && i64::try_from(self.counter(write, view) + i128::from(amount)).is_err()
-        {
-            return limit("the counter would leave the range of signed 64-bit integers".into());
+        if let UpdateAction::Increment(amount) = update.action {
+            let sum = self.counter(write, view) + i128::from(amount);
+            // Concurrent increments may have left the range. The way back stays open.
+            if i64::try_from(sum).is_err() && sum.signum() == i128::from(amount.signum()) {
+                return limit("the counter would leave the range of signed 64-bit integers".into());
+            }
         }
         let grows = growth > 0 || element.is_empty() || write.origin != WriteOrigin::Anonymous;
         if grows && self.state.bytes() >= bytes_max { Err(Refusal::Memory) } else { Ok(()) }

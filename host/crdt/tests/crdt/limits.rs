@@ -6,6 +6,8 @@ use stead_model::{
     collection::{ELEMENTS_MAX, KEY_CONTENT_BYTES_MAX},
 };
 
+use crate::copies::Copies;
+
 struct Copy {
     state: State,
     settings: CollectionSettings,
@@ -79,6 +81,22 @@ fn counter_stays_within_64_bits() {
     copy.accept("a", &format!(r#"{{"increment":{}}}"#, i64::MAX));
     copy.refuse("a", r#"{"increment":1}"#, "64-bit");
     assert_eq!(copy.state.read("c", "a", 0), Some(i64::MAX.to_string()));
+}
+
+#[test]
+fn counter_beyond_64_bits_can_move_back() {
+    for sign in [1, -1] {
+        let mut copies = Copies::new(CollectionSettings::new(CrdtKind::Counter));
+        let increment = |amount: i64| format!(r#"{{"increment":{}}}"#, sign * amount);
+        for node in [0, 1] {
+            copies.update(node, "a", &increment(i64::MAX), WriteOrigin::Anonymous);
+        }
+        copies.converge();
+        let further = copies.try_update(0, "a", &increment(1), WriteOrigin::Anonymous);
+        assert!(matches!(further, Err(Refusal::Limit(_))));
+        let back = copies.update(0, "a", &increment(-1), WriteOrigin::Anonymous);
+        assert_eq!(back.counter, Some(i128::from(sign) * (2 * i128::from(i64::MAX) - 1)));
+    }
 }
 
 #[test]
