@@ -13,7 +13,7 @@ const NAME_BYTES_SHOWN_MAX: usize = 80;
 
 /// Reads the node's copy of the collections for guests.
 pub trait CollectionReader: Send + Sync {
-    /// Returns the value of a key as JSON, or `None` if the key doesn't exist at this time. Both names are valid.
+    /// Returns the value of a key as JSON, or `None` if the key doesn't exist at this time. The names may be invalid.
     ///
     /// This runs inside a guest call, where no deadline can interrupt it. So it must not wait for a disk or another node.
     ///
@@ -38,13 +38,19 @@ pub enum CollectionReadError {
     Unavailable(String),
 }
 
-/// Checks the names that a guest has passed, and reads the key. Without a reader, no collection is deployed.
+/// Reads a key for a guest, and refuses invalid names. Without a reader, no collection is deployed.
 pub(crate) fn read(
     reader: Option<&dyn CollectionReader>,
     collection: &str,
     key: &str,
     now_ms: u64,
 ) -> Result<Option<String>> {
+    let reader = reader.ok_or(CollectionReadError::UnknownCollection);
+    let read = reader.and_then(|reader| reader.read(collection, key, now_ms));
+    // A key that exists has valid names, and checking them would take a tenth of the call.
+    if let Ok(Some(value)) = read {
+        return Ok(Some(value));
+    }
     if EntityType::new(collection).is_err() {
         return Err(Refusal::trap(format!(
             "the component read the collection {:?}; a collection's name has 1 to 64 lower-case \
@@ -57,8 +63,7 @@ pub(crate) fn read(
             "the component read an invalid key of the collection {collection}: {error}"
         )));
     }
-    let reader = reader.ok_or(CollectionReadError::UnknownCollection);
-    reader.and_then(|reader| reader.read(collection, key, now_ms)).map_err(|error| match error {
+    read.map_err(|error| match error {
         CollectionReadError::UnknownCollection => Refusal::trap(format!(
             "the component read the collection {collection}, which is not deployed; \
              `stead deploy --collection {collection} --kind KIND` creates it"
