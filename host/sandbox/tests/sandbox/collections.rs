@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// In `echo`, each key but `missing` has a value that shows what was requested.
+/// In `echo`, each valid key but `missing` has a value that shows what was requested.
 struct Reader;
 
 impl CollectionReader for Reader {
@@ -26,7 +26,10 @@ impl CollectionReader for Reader {
         now_ms: u64,
     ) -> Result<Option<String>, CollectionReadError> {
         match collection {
-            "echo" => Ok((key != "missing").then(|| format!("\"{key} {now_ms}\""))),
+            "echo" if key == "missing" || stead_model::checked_name("key", key).is_err() => {
+                Ok(None)
+            }
+            "echo" => Ok(Some(format!("\"{key} {now_ms}\""))),
             "loading" => Err(CollectionReadError::Unavailable("the node has no copy yet".into())),
             _ => Err(CollectionReadError::UnknownCollection),
         }
