@@ -74,6 +74,9 @@ async fn isolated_nodes_accept_updates_and_agree_after_healing() {
         Cluster::start_in(Some(network), directory.path(), 3, &[FEW_PARTITIONS]).await;
     collections::deploy(cluster.node(0), "counts", "counter").await;
     collections::deploy(cluster.node(0), "members", "set").await;
+    // A node stores that a deployment is committed only with its next write, checkpoint or stop.
+    cluster.stop(2);
+    cluster.restart(2).await;
     collections::update(cluster.node(1), "members/old", &json!({"add": 1})).await;
     for node in cluster.running() {
         collections::wait_for_value(node, "members/old", &json!([1])).await;
