@@ -108,7 +108,7 @@ impl State {
         xxh3_128(&postcard::to_stdvec(&(self.history, closing)).expect("plain data"))
     }
 
-    /// The history after [`Self::skip_to`]: a hash of all dots.
+    /// The history after `skip_to`: a hash of all dots.
     #[must_use]
     pub fn final_history(&self) -> u128 {
         xxh3_128(&postcard::to_stdvec(&(self.history, &self.version)).expect("plain data"))
