@@ -179,6 +179,10 @@ impl World {
             let term = running.node.consensus.journal().log(partition).state().last.term;
             self.logged_terms.insert((running.node.id(), partition), term);
         }
+        // Asking a node for its status lets it run between two ticks. It may have committed and replied meanwhile.
+        if !state.disk.power_is_off() {
+            self.observer.read_logs(&running.node, &self.trace, &mut self.properties);
+        }
         // Replace the disk first, so that writes of the dropped process don't reach it.
         state.disk = match unsynced {
             Some(unsynced) => state.disk.restart_after_power_loss(unsynced),
