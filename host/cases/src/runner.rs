@@ -9,7 +9,8 @@ use std::{
 };
 
 use stead_model::{
-    CollectionEffect, EntityId, EntityType, Event, GuestLimits, Outcome, Random, TimestampMs,
+    CollectionEffect, EntityId, EntityType, Event, GuestLimits, HttpRequest, Outcome, Random,
+    TimestampMs,
 };
 use stead_sandbox::{
     Entity, Instance, LoadedComponent, Sandbox, SandboxOptions, worker_stack_bytes,
@@ -77,10 +78,7 @@ impl<'a> Runner<'a> {
             cache_dir,
             cache_bytes_max: CACHE_BYTES_MAX,
             clock: Arc::new(move || TimestampMs(clock.load(Relaxed))),
-            randomness: Arc::new(move |bytes| {
-                let mut random = Random::new(seeds.fetch_add(1, Relaxed));
-                bytes.fill_with(|| random.below(256) as u8);
-            }),
+            randomness: Arc::new(move |bytes| fill_randomly(bytes, &seeds)),
             ..SandboxOptions::new(GuestLimits::default())
         };
         let sandbox = Sandbox::new(options).map_err(|error| CliError::failed(error.to_string()))?;
@@ -162,19 +160,39 @@ impl<'a> Runner<'a> {
         let (Subject { instance, entity, id, .. }, description) =
             (subject, self.component.description());
         if description.command(&step.when).is_some() {
-            return Ok(instance.handle(
+            let mut handled = instance.handle(
                 entity,
                 id,
                 &step.sender()?,
                 step.principal().as_ref(),
                 &step.when,
                 &step.body(),
-            ));
+            );
+            if let Ok(Ok(outcome)) = &mut handled {
+                self.add_request_keys(outcome);
+            }
+            return Ok(handled);
         }
         description.query(&step.when).ok_or(CaseFailure::UnknownOperation)?;
         let reply = instance.query(entity, id, step.principal().as_ref(), &step.when, &step.body());
         Ok(reply.map(|reply| reply.map(|reply| Outcome { reply, ..Outcome::default() })))
     }
+
+    /// The commands of a case have no request ids, from which a node would derive the keys.
+    fn add_request_keys(&self, outcome: &mut Outcome) {
+        for effect in outcome.effects.iter_mut().filter(|effect| effect.kind == HttpRequest::KIND) {
+            HttpRequest::add_idempotency_key(effect, || {
+                let mut bytes = [0; 16];
+                fill_randomly(&mut bytes, &self.seed);
+                format!("{:032x}", u128::from_le_bytes(bytes))
+            });
+        }
+    }
+}
+
+fn fill_randomly(bytes: &mut [u8], next_seed: &AtomicU64) {
+    let mut random = Random::new(next_seed.fetch_add(1, Relaxed));
+    bytes.fill_with(|| random.below(256) as u8);
 }
 
 impl Subject {

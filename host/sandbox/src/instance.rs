@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use stead_model::{
-    EntityId, EntityType, Event, HttpRequest, Outcome, Principal, Rejection, Sender,
-};
+use stead_model::{EntityId, EntityType, Event, Outcome, Principal, Rejection, Sender};
 use wasmtime::component::{ResourceAny, ResourceType};
 
 use crate::{
@@ -117,12 +115,7 @@ impl Instance {
         match handled {
             Ok(outcome) => {
                 let (limits, description) = (self.store.limits(), self.component.description());
-                let mut outcome = convert::outcome(outcome, limits, description)?;
-                for effect in outcome.effects.iter_mut().filter(|e| e.kind == HttpRequest::KIND) {
-                    let key = || format!("{:032x}", self.store.random_id());
-                    HttpRequest::add_idempotency_key(effect, key);
-                }
-                Ok(Ok(outcome))
+                Ok(Ok(convert::outcome(outcome, limits, description)?))
             }
             Err(rejection) => Ok(Err(convert::rejection(rejection))),
         }

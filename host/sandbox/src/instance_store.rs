@@ -89,11 +89,6 @@ impl InstanceStore {
         self.store.data().limits()
     }
 
-    /// A new random id.
-    pub(crate) fn random_id(&self) -> u128 {
-        self.store.data().random_id()
-    }
-
     pub(crate) fn memory_bytes(&self) -> usize {
         self.store.data().limiter.memory_bytes()
     }

@@ -214,13 +214,6 @@ impl StoreData {
         collection_reader::read(self.context.collections.as_deref(), collection, key, now_ms)
     }
 
-    /// A new random id.
-    pub(crate) fn random_id(&self) -> u128 {
-        let mut bytes = [0; 16];
-        (self.context.randomness)(&mut bytes);
-        u128::from_le_bytes(bytes)
-    }
-
     pub(crate) fn set_sender(&mut self, sender: &Sender, principal: Option<&Arc<Principal>>) {
         self.principal = principal.cloned();
         self.sender.clone_from(sender);
