@@ -7,7 +7,10 @@ use std::{
 
 use stead_model::{NodeId, PartitionId};
 
-use crate::{cluster::Cluster, rendezvous::weight};
+use crate::{
+    cluster::{Cluster, Risk},
+    rendezvous::weight,
+};
 
 /// How many of the fullest and of the emptiest nodes are compared to find one balancing move.
 /// The bound keeps the search short; a few candidates are enough to find a cheap move.
@@ -25,6 +28,8 @@ pub(crate) struct Assignment<'a> {
     current: BTreeMap<PartitionId, BTreeSet<NodeId>>,
     replicas: BTreeMap<PartitionId, BTreeSet<NodeId>>,
     by_node: BTreeMap<NodeId, BTreeSet<PartitionId>>,
+    /// How many replicas were relocated.
+    pub(crate) relocations: u64,
 }
 
 impl<'a> Assignment<'a> {
@@ -49,7 +54,7 @@ impl<'a> Assignment<'a> {
         }
         let replicas = current.clone();
         let replica_count = cluster.replica_count();
-        Self { cluster, available, replica_count, current, replicas, by_node }
+        Self { cluster, available, replica_count, current, replicas, by_node, relocations: 0 }
     }
 
     pub(crate) fn into_replicas(self) -> BTreeMap<PartitionId, BTreeSet<NodeId>> {
@@ -97,54 +102,52 @@ impl<'a> Assignment<'a> {
     pub(crate) fn relocate(&mut self, partition: PartitionId, from: NodeId, to: NodeId) {
         self.remove(partition, from);
         self.add(partition, to);
+        self.relocations += 1;
     }
 
     /// How many more replicas must be copied if a replica moves: -1 to 1.
-    fn copies_added(&self, partition: PartitionId, from: NodeId, to: NodeId) -> i32 {
+    pub(crate) fn copies_added(&self, partition: PartitionId, from: NodeId, to: NodeId) -> i32 {
         let is_current = |node| self.current.get(&partition).is_some_and(|at| at.contains(&node));
         i32::from(!is_current(to)) - i32::from(!is_current(from))
     }
 
-    /// How many replicas of a partition are in the same zone as `node`, apart from the replica
-    /// on `node` itself and the replica on `except`.
-    pub(crate) fn zone_neighbours(
+    /// How many replicas of a partition are in the same region as `node`, plus those in the same zone. The
+    /// replicas on `node` itself and on `except` don't count.
+    pub(crate) fn neighbours(
         &self,
         partition: PartitionId,
         node: NodeId,
         except: Option<NodeId>,
     ) -> usize {
-        let Some(zone) = self.cluster.zone(node) else { return 0 };
         self.replicas(partition)
             .filter(|&other| other != node && Some(other) != except)
-            .filter(|&other| self.cluster.zone(other) == Some(zone))
-            .count()
+            .map(|other| self.cluster.domains.closeness(node, other))
+            .sum()
     }
 
-    /// How many more pairs of a partition's replicas share a zone if a replica moves.
-    pub(crate) fn zone_pairs_added(&self, partition: PartitionId, from: NodeId, to: NodeId) -> i64 {
-        let after = self.zone_neighbours(partition, to, Some(from));
-        let before = self.zone_neighbours(partition, from, None);
-        // At most five replicas have at most four neighbours.
+    /// How many more pairs of a partition's replicas are neighbours if a replica moves.
+    pub(crate) fn pairs_added(&self, partition: PartitionId, from: NodeId, to: NodeId) -> i64 {
+        let after = self.neighbours(partition, to, Some(from));
+        let before = self.neighbours(partition, from, None);
+        // At most five replicas have at most eight neighbours.
         i64::try_from(after).unwrap_or(i64::MAX) - i64::try_from(before).unwrap_or(i64::MAX)
     }
 
-    /// Whether a replica on `node` gives its machine more than a minority of a partition's replicas. The
-    /// replica on `except` doesn't count.
-    pub(crate) fn overloads_machine(
+    /// The risk of a partition without its replica on `from`, and with one on `to`.
+    pub(crate) fn risk(
         &self,
         partition: PartitionId,
-        node: NodeId,
-        except: Option<NodeId>,
-    ) -> bool {
-        let others = self.replicas(partition).filter(|&other| Some(other) != except);
-        self.cluster.overloads_machine(node, others, self.replica_count)
+        from: Option<NodeId>,
+        to: Option<NodeId>,
+    ) -> Risk {
+        let staying = self.replicas(partition).filter(|&node| Some(node) != from);
+        self.cluster.risk(staying.chain(to), self.replica_count)
     }
 
-    /// Whether a replica can move for balance or zones. It must not make the loss of a machine worse.
+    /// Whether a replica can move for balance or zones. That must not raise the partition's risk.
     pub(crate) fn may_move(&self, partition: PartitionId, from: NodeId, to: NodeId) -> bool {
         !self.has_replica(partition, to)
-            && (!self.overloads_machine(partition, to, Some(from))
-                || self.overloads_machine(partition, from, None))
+            && self.risk(partition, Some(from), Some(to)) <= self.risk(partition, None, None)
     }
 
     /// Whether a node leads a partition that isn't moving. While a partition moves, a former
@@ -155,8 +158,8 @@ impl<'a> Assignment<'a> {
         view.is_some_and(|view| view.leader == Some(node) && view.learners.is_empty())
     }
 
-    /// Removes replicas from partitions that have too many. Learners are removed last: each
-    /// belongs to a move in progress.
+    /// Removes replicas from partitions that have too many. Among replicas of equal risk, learners
+    /// are removed last: each belongs to a move in progress.
     pub(crate) fn remove_surplus(&mut self) {
         for partition in self.partitions() {
             while self.replicas(partition).count() > self.replica_count {
@@ -164,10 +167,10 @@ impl<'a> Assignment<'a> {
                 let worst = self.replicas(partition).max_by_key(|&node| {
                     let is_learner = learners.is_some_and(|learners| learners.contains_key(&node));
                     (
+                        Reverse(self.risk(partition, Some(node), None)),
                         !is_learner,
                         !self.cluster.is_available(node),
-                        self.overloads_machine(partition, node, None),
-                        self.zone_neighbours(partition, node, None),
+                        self.neighbours(partition, node, None),
                         self.load(node),
                         !self.is_settled_leader(partition, node),
                         Reverse(weight(partition, node)),
@@ -179,7 +182,7 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Adds missing replicas: on machines that keep a minority, then on nodes that hold less than
+    /// Adds missing replicas: with the lowest risk, then on nodes that hold less than
     /// their share, then in zones without a replica of the partition, then by rendezvous hashing.
     pub(crate) fn add_missing(&mut self) {
         let missing: usize = self
@@ -196,9 +199,9 @@ impl<'a> Assignment<'a> {
                     .filter(|&node| !self.has_replica(partition, node))
                     .min_by_key(|&node| {
                         (
-                            self.overloads_machine(partition, node, None),
+                            self.risk(partition, None, Some(node)),
                             self.load(node).saturating_sub(share - 1),
-                            self.zone_neighbours(partition, node, None),
+                            self.neighbours(partition, node, None),
                             Reverse(weight(partition, node)),
                         )
                     });
@@ -209,17 +212,22 @@ impl<'a> Assignment<'a> {
     }
 
     /// Moves replicas from the fullest to the emptiest available nodes until the loads differ
-    /// by at most one, or until the machines allow no further move.
+    /// by at most one, or until the domains allow no further move.
     ///
     /// The loop ends, because each move reduces the sum of the squares of the loads.
     pub(crate) fn balance(&mut self) {
-        while let Some((partition, from, to)) = self.balancing_move() {
+        let mut blocked = BTreeSet::new();
+        while let Some((partition, from, to)) = self.balancing_move(&mut blocked) {
             self.relocate(partition, from, to);
         }
     }
 
-    /// Returns nothing if the loads are as balanced as they can be.
-    fn balancing_move(&self) -> Option<(PartitionId, NodeId, NodeId)> {
+    /// Returns nothing if the loads are as balanced as they can be. `blocked` has the pairs of nodes
+    /// without a move. Uneven regions have many, and searching them again for each move would take long.
+    fn balancing_move(
+        &self,
+        blocked: &mut BTreeSet<(NodeId, NodeId)>,
+    ) -> Option<(PartitionId, NodeId, NodeId)> {
         let loads = || self.available.iter().map(|&node| self.load(node));
         let (least, most) = (loads().min()?, loads().max()?);
         if most - least <= 1 {
@@ -230,14 +238,21 @@ impl<'a> Assignment<'a> {
             nodes.take(CANDIDATES_MAX).collect::<Vec<_>>()
         };
         self.cheapest_move(&nodes_with(most), &nodes_with(least)).or_else(|| {
-            // Only nodes that share a machine lead here. Otherwise the fuller of two nodes has a
+            // Only nodes that share a domain lead here. Otherwise the fuller of two nodes has a
             // partition that the other can take.
             let mut nodes = self.available.clone();
             nodes.sort_by_key(|&node| self.load(node));
             nodes.iter().rev().find_map(|&from| {
                 let mut emptier =
                     nodes.iter().take_while(|&&to| self.load(to) + 1 < self.load(from));
-                emptier.find_map(|&to| self.cheapest_move(&[from], &[to]))
+                emptier.find_map(|&to| {
+                    if blocked.contains(&(from, to)) {
+                        return None;
+                    }
+                    let found = self.cheapest_move(&[from], &[to]);
+                    blocked.extend(found.is_none().then_some((from, to)));
+                    found
+                })
             })
         })
     }
@@ -257,7 +272,7 @@ impl<'a> Assignment<'a> {
         moves.min_by_key(|&(partition, from, to)| {
             (
                 self.copies_added(partition, from, to),
-                self.zone_pairs_added(partition, from, to),
+                self.pairs_added(partition, from, to),
                 self.is_settled_leader(partition, from),
                 Reverse(weight(partition, to)),
             )

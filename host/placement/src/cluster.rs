@@ -6,8 +6,9 @@ use std::{collections::BTreeMap, fmt};
 use stead_model::{NodeId, PartitionId};
 
 use crate::{
+    domains::{Distance, Domains, Excess},
     settings::Settings,
-    view::{ClusterView, NodeState, PartitionView},
+    view::{ClusterView, NodeState, NodeView, PartitionView},
 };
 
 /// What placement may do with a node.
@@ -15,8 +16,12 @@ use crate::{
 pub enum Availability {
     /// Alive and staying: the node keeps its replicas and accepts new ones.
     Available,
-    /// Unreachable, within the grace period: the node keeps its replicas, but gets no new ones.
+    /// Unreachable, within the grace period of the node or of its whole region: the node keeps its
+    /// replicas, but gets no new ones.
     Awaited,
+    /// Unreachable for longer, in a cluster that needs the node's region: only those replicas are
+    /// replaced whose replacement gives no region a majority.
+    Needed,
     /// Draining: the node's replicas are copied elsewhere, and it gets no new ones.
     Draining,
     /// Removed, unknown, or unreachable for longer than the grace period: the node's replicas
@@ -29,10 +34,21 @@ impl fmt::Display for Availability {
         f.write_str(match self {
             Self::Available => "alive",
             Self::Awaited => "unreachable, may return",
+            Self::Needed => "unreachable, and its region is needed",
             Self::Draining => "draining",
             Self::Lost => "lost",
         })
     }
+}
+
+/// What is wrong with the nodes of a group's voters, the worst first. Less is better.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Risk {
+    region_excess: usize,
+    /// The voters on nodes that are [`Availability::Needed`].
+    overdue: usize,
+    excess: Excess,
+    distance: Distance,
 }
 
 /// The observed cluster and the operator's settings.
@@ -40,11 +56,68 @@ impl fmt::Display for Availability {
 pub(crate) struct Cluster<'a> {
     view: &'a ClusterView,
     settings: &'a Settings,
+    pub(crate) domains: Domains,
+    availabilities: BTreeMap<NodeId, Availability>,
 }
 
 impl<'a> Cluster<'a> {
-    pub(crate) const fn new(view: &'a ClusterView, settings: &'a Settings) -> Self {
-        Self { view, settings }
+    pub(crate) fn new(view: &'a ClusterView, settings: &'a Settings) -> Self {
+        let domains = Domains::new(view, &settings.preferred_regions);
+        let mut cluster = Self { view, settings, domains, availabilities: BTreeMap::new() };
+        let overdue = if cluster.needs_unreachable_nodes() {
+            Availability::Needed
+        } else {
+            Availability::Lost
+        };
+        let availability = |node| match cluster.state(node) {
+            NodeState::Alive => Availability::Available,
+            NodeState::Draining => Availability::Draining,
+            NodeState::Removed => Availability::Lost,
+            NodeState::Unreachable { .. }
+                if !cluster.is_overdue(node) || cluster.awaits_region_of(node) =>
+            {
+                Availability::Awaited
+            }
+            NodeState::Unreachable { .. } => overdue,
+        };
+        cluster.availabilities = cluster.nodes().map(|node| (node, availability(node))).collect();
+        cluster
+    }
+
+    /// Whether each region can be kept to a minority with the unreachable nodes, but not without them.
+    fn needs_unreachable_nodes(&self) -> bool {
+        let replicas = self.settings.replicas.get();
+        let suffice = |counts: fn(NodeState) -> bool| {
+            let nodes = self.nodes().filter(|&node| counts(self.state(node)));
+            self.domains.region_capacity(nodes, replicas) >= replicas
+        };
+        self.nodes().any(|node| self.domains.region(node).is_some())
+            && !suffice(|state| state == NodeState::Alive)
+            && suffice(|state| matches!(state, NodeState::Alive | NodeState::Unreachable { .. }))
+    }
+
+    /// Whether all nodes of a node's region are away, and the last one has left within the region's grace period.
+    fn awaits_region_of(&self, node: NodeId) -> bool {
+        let Some(region) = self.domains.region(node) else { return false };
+        let nodes = || self.nodes().filter(|&other| self.domains.region(other) == Some(region));
+        let is_recent = |away_ms| away_ms < self.settings.region_grace_ms;
+        !nodes().any(|node| self.is_alive(node))
+            && nodes().filter_map(|node| self.unreachable_ms(node)).any(is_recent)
+    }
+
+    /// Whether a node has been unreachable for longer than its own grace period.
+    pub(crate) fn is_overdue(&self, node: NodeId) -> bool {
+        self.unreachable_ms(node).is_some_and(|ms| ms >= self.settings.grace_ms)
+    }
+
+    fn unreachable_ms(&self, node: NodeId) -> Option<u64> {
+        match self.state(node) {
+            // The difference is 0 if the clock was set back.
+            NodeState::Unreachable { since } => {
+                Some(self.view.now.get().saturating_sub(since.get()))
+            }
+            NodeState::Alive | NodeState::Draining | NodeState::Removed => None,
+        }
     }
 
     pub(crate) const fn settings(&self) -> &'a Settings {
@@ -63,43 +136,27 @@ impl<'a> Cluster<'a> {
         self.view.nodes.get(&node).map_or(NodeState::Removed, |view| view.state)
     }
 
-    pub(crate) fn zone(&self, node: NodeId) -> Option<&'a str> {
-        self.view.nodes.get(&node).and_then(|view| view.zone.as_deref())
+    pub(crate) fn node(&self, node: NodeId) -> Option<&'a NodeView> {
+        self.view.nodes.get(&node)
     }
 
-    pub(crate) fn machine(&self, node: NodeId) -> Option<&'a str> {
-        self.view.nodes.get(&node).and_then(|view| view.machine.as_deref())
+    /// The risk of `voters`, which are all or some of a group of `size`.
+    pub(crate) fn risk(&self, voters: impl IntoIterator<Item = NodeId>, size: usize) -> Risk {
+        let voters = Vec::from_iter(voters);
+        let (excess, distance) = self.domains.rate(&voters, size);
+        let overdue =
+            voters.iter().filter(|&&node| self.availability(node) == Availability::Needed).count();
+        Risk { region_excess: excess.regions, overdue, excess, distance }
     }
 
-    /// Whether `node` and the `others` on its machine are more than a minority of a group with `size`
-    /// voters. The loss of that machine would stop the group.
-    pub(crate) fn overloads_machine(
-        &self,
-        node: NodeId,
-        others: impl Iterator<Item = NodeId>,
-        size: usize,
-    ) -> bool {
-        let Some(machine) = self.machine(node) else { return false };
-        let neighbours =
-            others.filter(|&other| other != node && self.machine(other) == Some(machine)).count();
-        neighbours >= size.saturating_sub(quorum(size)).max(1)
+    /// The excess of a group with these voters.
+    pub(crate) fn excess<'n>(&self, voters: impl IntoIterator<Item = &'n NodeId>) -> Excess {
+        let voters: Vec<_> = voters.into_iter().copied().collect();
+        self.domains.rate(&voters, voters.len()).0
     }
 
     pub(crate) fn availability(&self, node: NodeId) -> Availability {
-        match self.state(node) {
-            NodeState::Alive => Availability::Available,
-            NodeState::Draining => Availability::Draining,
-            NodeState::Removed => Availability::Lost,
-            NodeState::Unreachable { since } => {
-                // The difference is 0 if the clock was set back.
-                let unreachable_ms = self.view.now.get().saturating_sub(since.get());
-                if unreachable_ms < self.settings.grace_ms {
-                    Availability::Awaited
-                } else {
-                    Availability::Lost
-                }
-            }
-        }
+        self.availabilities.get(&node).copied().unwrap_or(Availability::Lost)
     }
 
     pub(crate) fn is_alive(&self, node: NodeId) -> bool {
@@ -112,7 +169,7 @@ impl<'a> Cluster<'a> {
 
     pub(crate) fn keeps_replicas(&self, node: NodeId) -> bool {
         match self.availability(node) {
-            Availability::Available | Availability::Awaited => true,
+            Availability::Available | Availability::Awaited | Availability::Needed => true,
             Availability::Draining | Availability::Lost => false,
         }
     }

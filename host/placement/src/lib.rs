@@ -17,16 +17,21 @@
 //! 1. Each partition has the configured number of replicas, or one on every node if there are
 //!    fewer nodes. Two nodes hold two voters each: the partition stops when either node fails,
 //!    but both disks hold every acknowledged write.
-//! 2. No machine has a majority of a partition's replicas, unless there are too few machines.
-//! 3. Missing replicas are placed by rendezvous hashing with a limit on each node's load. Zones
-//!    without a replica of the partition are preferred.
-//! 4. The number of replicas per node differs by at most one, as far as rule 2 allows. Replicas
+//! 2. No region, no zone and no machine has a majority of a partition's replicas, in this order, as far
+//!    as the nodes allow. A replica is not replaced if that would give a region a majority.
+//! 3. Each preferred region has a replica, as far as rule 2 allows.
+//! 4. Missing replicas are placed by rendezvous hashing with a limit on each node's load.
+//! 5. The number of replicas per node differs by at most one, as far as rules 2 and 3 allow. Replicas
 //!    whose copy hasn't begun are moved first.
-//! 5. Replicas are spread over failure zones as far as rules 2 and 4 allow. If zones differ in size,
-//!    some partitions have two replicas in one zone.
+//! 6. Replicas are spread further over regions and zones, as far as the balance allows.
 //!
-//! The target changes only if the nodes' availability, zones or machines, or the number of replicas,
-//! change. So the steps always arrive at the target.
+//! The target changes only if the nodes' availability or domains, the preferred regions, or the number of
+//! replicas change. So the steps always arrive at the target.
+//!
+//! # Leaders
+//!
+//! A partition is led from the most preferred region that has a voter able to lead. Within that limit,
+//! nodes lead equally many partitions.
 //!
 //! # Safety
 //!
@@ -35,13 +40,15 @@
 //!   below its earlier value, unless the partition had too many replicas.
 //! - While an unreachable voter may return, no alive voter is removed without a replacement.
 //! - A leader is never removed: it transfers its leadership first.
+//! - No change spreads the voters worse than they are before the move or in the target.
 
 #![forbid(unsafe_code)]
 
 mod assignment;
 mod cluster;
+mod domains;
 mod leader_balance;
-mod machines;
+mod majorities;
 mod metadata_group;
 mod partition_plan;
 mod partition_planner;
@@ -51,6 +58,7 @@ mod settings;
 mod step;
 mod target;
 mod view;
+mod voter_change;
 mod zones;
 
 pub use cluster::Availability;

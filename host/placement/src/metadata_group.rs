@@ -12,6 +12,7 @@ use crate::{
     settings::Settings,
     step::Step,
     view::{ClusterView, PartitionView},
+    voter_change::VoterChange,
 };
 
 /// How many entries a replica may lack and still become a voter or leader.
@@ -39,48 +40,73 @@ pub fn next_metadata_step(
     };
     let transfer_to = |to| Step::TransferLeader { partition, from: leader, to };
 
-    if !cluster.can_lead(leader) {
-        let mut voters = group.voters.keys().copied();
-        if let Some(to) = voters.find(|node| cluster.accepts_new(*node) && has_caught_up(node)) {
-            return Some(transfer_to(to));
-        }
+    let rank = |node: &NodeId| cluster.domains.leader_rank(*node);
+    let candidates = group.voters.keys().copied();
+    let candidate = candidates
+        .filter(|node| cluster.accepts_new(*node) && has_caught_up(node))
+        .min_by_key(rank);
+
+    if let Some(to) = candidate.filter(|_| !cluster.can_lead(leader)) {
+        return Some(transfer_to(to));
     }
-    let mut voters = target_voters(&cluster, leader, group, has_caught_up);
+    let is_ready = |node: &NodeId| cluster.is_available(*node) && has_caught_up(node);
+    let mut voters = target_voters(&cluster, leader, group, is_ready);
+    // A learner that is still catching up may be better placed than those that are ready.
+    let eventual =
+        target_voters(&cluster, leader, group, |node| is_ready(node) || cluster.accepts_new(*node));
+    let (before, target) = (group.voters.keys().copied().collect(), Vec::from_iter(eventual));
+    let change = VoterChange { cluster: &cluster, before: &before, target: &target };
+    let is_premature = change.worsens(&voters);
     if !voters.is_empty() && !voters.contains(&leader) {
-        let can_follow = |node: &&NodeId| {
-            group.voters.contains_key(node) && cluster.is_alive(**node) && has_caught_up(node)
+        let can_follow = |node: &NodeId| {
+            group.voters.contains_key(node) && cluster.is_alive(*node) && has_caught_up(node)
         };
-        if let Some(&to) = voters.iter().find(can_follow) {
+        if let Some(to) = voters.iter().copied().filter(can_follow).min_by_key(rank) {
             return Some(transfer_to(to));
         }
         // Only a voter can become the leader, so the leader stays for one more change.
         voters.insert(leader);
+        if change.worsens(&voters) {
+            let (ready, surplus) =
+                (Vec::from_iter(&voters - &before), Vec::from_iter(&before - &voters));
+            let is_safe =
+                |voters: &BTreeSet<NodeId>| cluster.is_quorum_alive(voters.iter().copied());
+            let has_successor = voters
+                .iter()
+                .any(|&node| node != leader && before.contains(&node) && cluster.is_alive(node));
+            let otherwise = if has_successor { before.clone() } else { voters };
+            voters = change.find_harmless(&ready, &surplus, is_safe).unwrap_or(otherwise);
+        }
     }
-    if !voters.iter().eq(group.voters.keys()) && cluster.is_quorum_alive(voters.iter().copied()) {
+    if !is_premature && voters != before && cluster.is_quorum_alive(voters.iter().copied()) {
         return Some(Step::ChangeVoters { partition, voters });
+    }
+    if let Some(to) = candidate.filter(|to| rank(to) < rank(&leader) && voters.contains(to)) {
+        return Some(transfer_to(to));
     }
     let is_member =
         |node: &NodeId| group.voters.contains_key(node) || group.learners.contains_key(node);
     if let Some(node) = cluster.nodes().find(|node| cluster.is_alive(*node) && !is_member(node)) {
         return Some(Step::AddLearner { partition, node });
     }
-    let is_lost = |node: &NodeId| cluster.availability(*node) == Availability::Lost;
+    let is_lost = |node: &NodeId| {
+        matches!(cluster.availability(*node), Availability::Lost | Availability::Needed)
+    };
     let node = group.learners.keys().copied().find(is_lost)?;
     Some(Step::RemoveLearner { partition, node })
 }
 
-/// The voters that the group should have now, given the learners that have caught up.
+/// The voters that the group should have, given the nodes that are ready to vote.
 fn target_voters(
     cluster: &Cluster<'_>,
     leader: NodeId,
     group: &PartitionView,
-    has_caught_up: impl Fn(&NodeId) -> bool,
+    is_ready: impl Fn(&NodeId) -> bool,
 ) -> BTreeSet<NodeId> {
     let mut voters: BTreeSet<NodeId> =
         group.voters.keys().copied().filter(|&node| cluster.keeps_replicas(node)).collect();
-    let learners = group.learners.keys().copied();
-    let mut ready: Vec<NodeId> =
-        learners.filter(|node| cluster.is_available(*node) && has_caught_up(node)).collect();
+    let others = cluster.nodes().filter(|node| !group.voters.contains_key(node));
+    let mut ready: BTreeSet<NodeId> = others.filter(is_ready).collect();
     // A draining voter stays while a node that can replace it is still catching up.
     let is_pending = |node: &NodeId| {
         cluster.accepts_new(*node) && !voters.contains(node) && !ready.contains(node)
@@ -95,27 +121,33 @@ fn target_voters(
     // Four voters tolerate no more failures than three do. Two voters are allowed, because two
     // disks then hold every acknowledged write.
     let count = if possible > 2 && possible.is_multiple_of(2) { possible - 1 } else { possible };
-    let overloads = |node: NodeId, voters: &BTreeSet<NodeId>| {
-        cluster.overloads_machine(node, voters.iter().copied(), count)
+    let risk = |voters: &BTreeSet<NodeId>, from: Option<NodeId>, to: Option<NodeId>| {
+        cluster.risk(voters.iter().copied().filter(|&node| Some(node) != from).chain(to), count)
     };
     while voters.len() > count {
-        // Unreachable voters are removed first, and the leader last.
+        // The leader is removed last. At equal risk, unreachable voters are removed first.
         let least_useful = voters.iter().copied().min_by_key(|&node| {
-            (node == leader, cluster.is_available(node), !overloads(node, &voters), node)
+            (node == leader, risk(&voters, Some(node), None), cluster.is_available(node), node)
         });
         let Some(node) = least_useful else { break };
         voters.remove(&node);
     }
-    while voters.len() < count && !ready.is_empty() {
-        let best = ready.iter().position(|&node| !overloads(node, &voters));
-        voters.insert(ready.remove(best.unwrap_or(0)));
+    while voters.len() < count
+        && let Some(node) =
+            ready.iter().copied().min_by_key(|&node| risk(&voters, None, Some(node)))
+    {
+        ready.remove(&node);
+        voters.insert(node);
     }
-    // One voter at a time leaves a machine that has too many.
-    let crowded = voters.iter().copied().find(|&node| node != leader && overloads(node, &voters));
-    let better = ready.iter().copied().find(|&node| !overloads(node, &voters));
-    if let (Some(crowded), Some(better)) = (crowded, better) {
-        voters.remove(&crowded);
-        voters.insert(better);
+    // One voter at a time moves to a better place.
+    let followers = voters.iter().copied().filter(|&node| node != leader);
+    let swaps = followers.flat_map(|from| ready.iter().map(move |&to| (from, to)));
+    let best = swaps
+        .map(|(from, to)| (risk(&voters, Some(from), Some(to)), cluster.is_alive(from), from, to))
+        .min();
+    if let Some((_, _, from, to)) = best.filter(|(after, ..)| *after < risk(&voters, None, None)) {
+        voters.remove(&from);
+        voters.insert(to);
     }
     let missing = count.saturating_sub(voters.len());
     voters.extend(draining.into_iter().take(missing));

@@ -53,7 +53,9 @@ pub enum Reason {
     Repair,
     /// A node with a replica is draining.
     Drain,
-    /// Replicas are spread unevenly over nodes or zones, or the partition has too many.
+    /// A region, zone or machine has more voters than it must.
+    Majority,
+    /// Replicas are spread unevenly over nodes or zones, a preferred region has none, or the partition has too many.
     Balance,
 }
 
@@ -169,6 +171,7 @@ impl fmt::Display for Reason {
         f.write_str(match self {
             Self::Repair => "the partition has too few replicas",
             Self::Drain => "a node is draining",
+            Self::Majority => "a region, zone or machine has a majority of the voters",
             Self::Balance => "replicas are spread evenly over nodes and zones",
         })
     }

@@ -12,6 +12,7 @@ use crate::{
     partition_plan::{Blocker, PlanStatus, Reason},
     step::Step,
     view::{NodeState, PartitionView},
+    voter_change::VoterChange,
 };
 
 /// The decision for one partition, made without regard to the other partitions.
@@ -83,19 +84,25 @@ impl PartitionPlanner<'_> {
     pub(crate) fn reason(&self) -> Option<Reason> {
         let voters = || self.view.voters.keys().map(|&voter| self.cluster.availability(voter));
         let remaining = voters().filter(|&voter| voter != Availability::Lost).count();
-        if remaining < self.target.len() || voters().any(|voter| voter == Availability::Lost) {
+        let surplus = self.surplus_voters();
+        let is_replaced = |&voter: &NodeId| {
+            matches!(self.cluster.availability(voter), Availability::Lost | Availability::Needed)
+        };
+        if remaining < self.target.len() || surplus.iter().any(is_replaced) {
             Some(Reason::Repair)
         } else if voters().any(|voter| voter == Availability::Draining) {
             Some(Reason::Drain)
-        } else if !self.missing_voters().is_empty() || !self.surplus_voters().is_empty() {
-            Some(Reason::Balance)
-        } else {
+        } else if self.missing_voters().is_empty() && surplus.is_empty() {
             None
+        } else if self.cluster.excess(self.view.voters.keys()) > self.cluster.excess(self.target) {
+            Some(Reason::Majority)
+        } else {
+            Some(Reason::Balance)
         }
     }
 
     /// The voters that may become leader: caught up, on available nodes with disk space and memory.
-    /// Voters that stay in the partition are preferred.
+    /// Voters that stay in the partition go first, and among them those of the most preferred region.
     pub(crate) fn leader_candidates(&self) -> Vec<NodeId> {
         let lag_max = self.cluster.settings().lag_entries_max;
         let able = self.view.voters.iter().filter(|&(&node, progress)| {
@@ -116,7 +123,24 @@ impl PartitionPlanner<'_> {
         };
         let (staying, leaving): (Vec<_>, Vec<_>) =
             able.into_iter().partition(|&node| self.is_in_target(node));
-        if staying.is_empty() { leaving } else { staying }
+        let mut candidates = if staying.is_empty() { leaving } else { staying };
+        let rank = |node: &NodeId| self.cluster.domains.leader_rank(*node);
+        let best = candidates.iter().map(rank).min();
+        candidates.retain(|node| Some(rank(node)) == best);
+        candidates
+    }
+
+    /// Whether a voter of a more preferred region could lead instead of `leader`.
+    pub(crate) fn is_outranked(&self, leader: NodeId) -> bool {
+        let rank = |node| self.cluster.domains.leader_rank(node);
+        self.leader_candidates().into_iter().any(|node| rank(node) < rank(leader))
+    }
+
+    /// Whether a learner has enough of the log to become a voter.
+    pub(crate) fn has_caught_up(&self, learner: NodeId) -> bool {
+        let progress = self.view.learners.get(&learner).copied().unwrap_or_default();
+        self.cluster.is_available(learner)
+            && progress.is_within(self.cluster.settings().lag_entries_max)
     }
 
     fn leads(&self, node: NodeId) -> bool {
@@ -137,7 +161,7 @@ impl PartitionPlanner<'_> {
         let voters = self.view.voters.keys().copied();
         let mut surplus: Vec<_> = voters.filter(|&node| !self.is_in_target(node)).collect();
         surplus.sort_by_key(|&node| match self.cluster.availability(node) {
-            Availability::Lost => 0,
+            Availability::Lost | Availability::Needed => 0,
             Availability::Awaited => 1,
             Availability::Draining => 2,
             Availability::Available => 3,
@@ -154,20 +178,18 @@ impl PartitionPlanner<'_> {
         let missing = self.missing_voters();
         let (learners, absent): (Vec<_>, Vec<_>) =
             missing.iter().copied().partition(|node| self.view.learners.contains_key(node));
-        let lag_max = self.cluster.settings().lag_entries_max;
-        let has_caught_up = |node: &NodeId| {
-            let progress = self.view.learners.get(node).copied().unwrap_or_default();
-            self.cluster.is_available(*node) && progress.is_within(lag_max)
-        };
-        let ready: Vec<_> = learners.iter().copied().filter(has_caught_up).collect();
-        if !ready.is_empty() || missing.is_empty() {
-            return self.change_voters(leader, &ready, missing.len() == ready.len());
+        let ready: Vec<_> =
+            learners.iter().copied().filter(|&node| self.has_caught_up(node)).collect();
+        if (!ready.is_empty() || missing.is_empty())
+            && let Some(decision) = self.change_voters(leader, &ready, missing.len() == ready.len())
+        {
+            return decision;
         }
         if absent.is_empty() {
             return Decision::Final(PlanStatus::CatchingUp(learners.into_iter().collect()));
         }
         let are_all_alive = self.view.voters.keys().all(|&voter| self.cluster.is_alive(voter));
-        if self.reason() == Some(Reason::Balance) && !are_all_alive {
+        if matches!(self.reason(), Some(Reason::Majority | Reason::Balance)) && !are_all_alive {
             return Decision::blocked(Blocker::VoterUnreachable);
         }
         Decision::AddLearner { nodes: absent }
@@ -175,8 +197,8 @@ impl PartitionPlanner<'_> {
 
     /// Adds the learners that are `ready` to the voters, and removes surplus voters. Lost voters
     /// are removed at once. Other voters are removed while there are more voters than targets,
-    /// or when the new voters are `complete`.
-    fn change_voters(&self, leader: NodeId, ready: &[NodeId], complete: bool) -> Decision {
+    /// or when the new voters are `complete`. Returns nothing if the learners must wait for further ones.
+    fn change_voters(&self, leader: NodeId, ready: &[NodeId], complete: bool) -> Option<Decision> {
         let before: BTreeSet<_> = self.view.voters.keys().copied().collect();
         let mut after = before.clone();
         after.extend(ready);
@@ -202,20 +224,38 @@ impl PartitionPlanner<'_> {
         if surplus.contains(&leader) && may_remove(leader, &after) {
             let candidates = self.leader_candidates();
             if candidates.iter().any(|&node| self.is_in_target(node)) {
-                return Decision::TransferLeader { candidates };
+                return Some(Decision::TransferLeader { candidates });
             }
         }
-        if after != before {
-            assert!(self.is_safe(&before, &after), "partition {} stays safe", self.partition);
-            return Decision::step(Step::ChangeVoters { partition: self.partition, voters: after });
+        let change = VoterChange { cluster: self.cluster, before: &before, target: self.target };
+        if change.worsens(&after) {
+            let is_safe = |voters: &BTreeSet<NodeId>| self.is_safe(&before, voters);
+            match change.find_harmless(ready, &surplus, is_safe) {
+                Some(voters) => after = voters,
+                None if !complete => return None,
+                None if surplus.contains(&leader) && self.has_successor() => {
+                    return Some(Decision::blocked(Blocker::NoLeaderCandidate));
+                }
+                // Only a new voter can take over from the leader.
+                None => {}
+            }
         }
-        if is_unsafe {
+        Some(if after != before {
+            assert!(self.is_safe(&before, &after), "partition {} stays safe", self.partition);
+            Decision::step(Step::ChangeVoters { partition: self.partition, voters: after })
+        } else if is_unsafe {
             Decision::blocked(Blocker::TooFewAlive)
         } else if surplus.contains(&leader) {
             Decision::blocked(Blocker::NoLeaderCandidate)
         } else {
             Decision::Final(PlanStatus::Settled)
-        }
+        })
+    }
+
+    /// Whether a voter that stays can lead, once it has caught up.
+    fn has_successor(&self) -> bool {
+        let mut staying = self.view.voters.keys().filter(|&&voter| self.is_in_target(voter));
+        staying.any(|&voter| self.cluster.accepts_new(voter) && self.cluster.has_memory(voter))
     }
 
     /// Whether one set of voters may replace another in one change:
@@ -225,7 +265,8 @@ impl PartitionPlanner<'_> {
     ///   Otherwise the group would tolerate fewer failures until that voter is back.
     fn is_safe(&self, before: &BTreeSet<NodeId>, after: &BTreeSet<NodeId>) -> bool {
         let (alive_before, alive) = (self.count_alive(before), self.count_alive(after));
-        let is_awaited = |node: &NodeId| self.cluster.availability(*node) == Availability::Awaited;
+        let is_awaited =
+            |&node: &NodeId| self.cluster.keeps_replicas(node) && !self.cluster.is_alive(node);
         alive >= alive_before.min(self.cluster.replica_count())
             && alive >= quorum(after.len())
             && (alive >= alive_before || !after.iter().any(is_awaited))

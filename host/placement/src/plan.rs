@@ -107,15 +107,26 @@ fn limit_moves(cluster: &Cluster<'_>, planners: &Planners<'_>, decisions: &mut D
     let settings = cluster.settings();
     let mut moves_left = usize::from(settings.moves_max.get());
     let mut moves_to: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for planner in planners.values() {
+    for (partition, planner) in planners {
         // A move without a quorum makes no progress. It must not block the other moves.
         if !cluster.can_commit(planner.view) {
             continue;
         }
         let learners = &planner.view.learners;
         let may_be_adding = planner.view.change == Some(Change::Membership) && learners.is_empty();
-        moves_left = moves_left.saturating_sub(learners.len() + usize::from(may_be_adding));
-        for &node in learners.keys() {
+        moves_left = moves_left.saturating_sub(usize::from(may_be_adding));
+        // Nothing is copied to a learner that waits for other learners, or whose region is away.
+        let is_waiting = matches!(
+            decisions.get(partition),
+            Some(
+                Decision::AddLearner { .. }
+                    | Decision::Final(PlanStatus::CatchingUp(_) | PlanStatus::Blocked(_))
+            )
+        );
+        let is_idle =
+            |node| is_waiting && (planner.has_caught_up(node) || cluster.is_overdue(node));
+        for &node in learners.keys().filter(|&&node| !is_idle(node)) {
+            moves_left = moves_left.saturating_sub(1);
             *moves_to.entry(node).or_default() += 1;
         }
     }
@@ -168,6 +179,16 @@ fn balance_leaders(
                 balancer.add_partition(partition, None, candidates.clone());
             }
             (Some(Decision::Final(PlanStatus::Settled)), Some(leader)) => {
+                balancer.add_partition(partition, Some(leader), planner.leader_candidates());
+            }
+            // A move can wait long, for example for a region. The preference doesn't wait for it.
+            (
+                Some(Decision::Final(PlanStatus::CatchingUp(_) | PlanStatus::Blocked(_))),
+                Some(leader),
+            ) if planner.view.change.is_none()
+                && cluster.can_commit(planner.view)
+                && planner.is_outranked(leader) =>
+            {
                 balancer.add_partition(partition, Some(leader), planner.leader_candidates());
             }
             (_, Some(leader)) => balancer.add_fixed_leader(leader),

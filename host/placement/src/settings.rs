@@ -2,6 +2,8 @@
 
 use std::num::NonZeroU16;
 
+use stead_model::Region;
+
 /// The number of replicas of each partition. It is odd, because a fourth replica tolerates no
 /// more failures than three do.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -52,6 +54,10 @@ pub struct Settings {
     pub replicas: Replicas,
     /// How long a node may be unreachable before its replicas are replaced, in milliseconds.
     pub grace_ms: u64,
+    /// How long all nodes of a region may be unreachable before their replicas are replaced, in milliseconds.
+    pub region_grace_ms: u64,
+    /// The regions whose nodes should lead, the most preferred first.
+    pub preferred_regions: Vec<Region>,
     /// The most replicas that are copied at the same time in the whole cluster.
     pub moves_max: NonZeroU16,
     /// The most replicas that are copied to one node at the same time.
@@ -69,6 +75,8 @@ impl Default for Settings {
         Self {
             replicas: Replicas::default(),
             grace_ms: 10_000,
+            region_grace_ms: 3_600_000,
+            preferred_regions: Vec::new(),
             moves_max: const { NonZeroU16::new(4).unwrap() },
             moves_per_node_max: const { NonZeroU16::new(2).unwrap() },
             leader_moves_max: const { NonZeroU16::new(8).unwrap() },

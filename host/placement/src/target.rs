@@ -2,12 +2,12 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use stead_model::{NodeId, PartitionId};
+use stead_model::{NodeId, PartitionId, Region};
 
 use crate::{
     assignment::Assignment,
     cluster::{Availability, Cluster},
-    machines,
+    majorities,
     rendezvous::weight,
     settings::Replicas,
     zones,
@@ -27,6 +27,7 @@ pub struct Target {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Inputs {
     replicas: Replicas,
+    preferred_regions: Vec<Region>,
     /// Lost nodes are left out, so that the target stays the same when they are forgotten.
     nodes: BTreeMap<NodeId, NodeInputs>,
 }
@@ -34,6 +35,7 @@ struct Inputs {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct NodeInputs {
     availability: Availability,
+    region: Option<Region>,
     zone: Option<String>,
     machine: Option<String>,
 }
@@ -42,15 +44,21 @@ impl Inputs {
     fn new(cluster: &Cluster<'_>) -> Self {
         let inputs = |node| NodeInputs {
             availability: cluster.availability(node),
-            zone: cluster.zone(node).map(str::to_owned),
-            machine: cluster.machine(node).map(str::to_owned),
+            region: cluster.node(node).and_then(|view| view.region.clone()),
+            zone: cluster.node(node).and_then(|view| view.zone.clone()),
+            machine: cluster.node(node).and_then(|view| view.machine.clone()),
         };
         let nodes = cluster
             .nodes()
             .filter(|&node| cluster.availability(node) != Availability::Lost)
             .map(|node| (node, inputs(node)))
             .collect();
-        Self { replicas: cluster.settings().replicas, nodes }
+        let settings = cluster.settings();
+        Self {
+            replicas: settings.replicas,
+            preferred_regions: settings.preferred_regions.clone(),
+            nodes,
+        }
     }
 
     fn availability(&self, node: NodeId) -> Availability {
@@ -93,9 +101,7 @@ impl Target {
         let mut assignment = Assignment::new(cluster, current);
         assignment.remove_surplus();
         assignment.add_missing();
-        machines::spread(&mut assignment);
-        assignment.balance();
-        zones::spread(&mut assignment);
+        improve(&mut assignment);
         let replicas = assignment.into_replicas().into_iter().map(|(partition, nodes)| {
             let mut nodes: Vec<_> = nodes.into_iter().collect();
             nodes.sort_by_key(|&node| Reverse(weight(partition, node)));
@@ -113,7 +119,7 @@ impl Target {
             nodes.iter().copied().filter(|node| !target.contains(node)).collect();
         let has_returned = |node: &NodeId| {
             let before = self.inputs.availability(*node);
-            matches!(before, Availability::Lost | Availability::Draining)
+            matches!(before, Availability::Lost | Availability::Needed | Availability::Draining)
                 && view.voters.contains_key(node)
         };
         if removed.iter().any(has_returned) {
@@ -126,8 +132,13 @@ impl Target {
                 .map(|(&node, _)| node)
                 .collect();
         }
+        let count = cluster.replica_count();
         for node in removed {
-            if nodes.len() > cluster.replica_count() {
+            // The inputs have changed, so the move may have become a bad one.
+            let risk_without =
+                |node| cluster.risk(nodes.iter().copied().filter(|&other| other != node), count);
+            let is_best = nodes.iter().all(|&other| risk_without(node) <= risk_without(other));
+            if nodes.len() > count && is_best {
                 nodes.retain(|&other| other != node);
             }
         }
@@ -136,5 +147,22 @@ impl Target {
     /// The nodes that should hold a partition's replicas. Empty if the partition is unknown.
     pub(crate) fn replicas(&self, partition: PartitionId) -> &[NodeId] {
         self.replicas.get(&partition).map(Vec::as_slice).unwrap_or_default()
+    }
+}
+
+/// Moves replicas until no rule finds a better place. Otherwise the next metadata leader would move them again.
+///
+/// The loop ends, because no rule undoes what an earlier rule has achieved.
+fn improve(assignment: &mut Assignment<'_>) {
+    majorities::spread(assignment);
+    assignment.balance();
+    loop {
+        zones::spread(assignment);
+        let before = assignment.relocations;
+        majorities::spread(assignment);
+        assignment.balance();
+        if assignment.relocations == before {
+            return;
+        }
     }
 }

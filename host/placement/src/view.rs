@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stead_model::{NodeId, PartitionId, Term, TimestampMs};
+use stead_model::{NodeId, PartitionId, Region, Term, TimestampMs};
 
 /// The cluster, as observed at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct ClusterView {
 pub struct NodeView {
     /// Whether the node is alive, and whether it stays in the cluster.
     pub state: NodeState,
+    /// The region, if the operator named one. A node without a region shares none.
+    pub region: Option<Region>,
     /// The failure zone, if the operator named one. A node without a zone shares none.
     pub zone: Option<String>,
     /// The machine that runs the node, if known. A node without a machine shares none.
@@ -39,7 +41,7 @@ impl NodeView {
     #[must_use]
     pub const fn new(state: NodeState, zone: Option<String>) -> Self {
         let partitions_without_memory = BTreeSet::new();
-        Self { state, zone, machine: None, can_lead: true, partitions_without_memory }
+        Self { state, region: None, zone, machine: None, can_lead: true, partitions_without_memory }
     }
 }
 

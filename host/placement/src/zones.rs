@@ -1,4 +1,4 @@
-//! Spreads the replicas of each partition over failure zones.
+//! Spreads the replicas of each partition over regions and zones, as far as the balance allows.
 
 use stead_model::{NodeId, PartitionId};
 
@@ -8,15 +8,12 @@ use crate::assignment::Assignment;
 /// zones reach the limit; then some partitions are spread less well than possible.
 const COMPARISONS_MAX: u32 = 300_000;
 
-/// Moves replicas so that fewer pairs of a partition's replicas share a zone. The loads of the
+/// Moves replicas so that fewer pairs of a partition's replicas share a region or zone. The loads of the
 /// nodes stay balanced: a replica moves to a node that holds one less, or changes places with
 /// another partition's replica.
 ///
-/// The loop ends, because each move reduces the number of pairs that share a zone.
+/// The loop ends, because each move reduces the number of such pairs.
 pub(crate) fn spread(assignment: &mut Assignment<'_>) {
-    if assignment.available.iter().all(|&node| assignment.cluster.zone(node).is_none()) {
-        return;
-    }
     let mut budget = COMPARISONS_MAX;
     loop {
         let mut changed = false;
@@ -51,7 +48,7 @@ impl Move {
     }
 }
 
-/// Finds a move after which fewer pairs share a zone. Each comparison costs one of `budget`.
+/// Finds a move after which fewer pairs are neighbours. Each comparison costs one of `budget`.
 fn find_better(
     assignment: &Assignment<'_>,
     partition: PartitionId,
@@ -60,25 +57,27 @@ fn find_better(
     let crowded: Vec<_> = assignment
         .replicas(partition)
         .filter(|&node| assignment.cluster.is_available(node))
-        .filter(|&node| assignment.zone_neighbours(partition, node, None) > 0)
+        .filter(|&node| assignment.neighbours(partition, node, None) > 0)
         .collect();
     for from in crowded {
         let others = assignment.available.iter().copied();
-        for to in others.filter(|&to| assignment.may_move(partition, from, to)) {
+        for to in others.filter(|&to| !assignment.has_replica(partition, to)) {
             *budget = budget.checked_sub(1)?;
-            let gain = -assignment.zone_pairs_added(partition, from, to);
-            if gain <= 0 {
+            let gain = -assignment.pairs_added(partition, from, to);
+            if gain <= 0 || !assignment.may_move(partition, from, to) {
                 continue;
             }
             if assignment.load(from) > assignment.load(to) {
                 return Some(Move { from, to, exchange: None });
             }
             for other in assignment.partitions_on(to) {
-                if !assignment.may_move(other, to, from) {
+                if assignment.has_replica(other, from) {
                     continue;
                 }
                 *budget = budget.checked_sub(1)?;
-                if assignment.zone_pairs_added(other, to, from) < gain {
+                if assignment.pairs_added(other, to, from) < gain
+                    && assignment.may_move(other, to, from)
+                {
                     return Some(Move { from, to, exchange: Some(other) });
                 }
             }

@@ -67,6 +67,18 @@ fn replica_imbalance(plan: &Plan, cluster: &ClusterView) -> usize {
     imbalance(plan.partitions().flat_map(|partition| partition.target.iter().copied()), cluster)
 }
 
+/// Only nodes of the same zone must be balanced, or all nodes if none has a zone.
+fn imbalance_in_zones(plan: &Plan, cluster: &ClusterView) -> usize {
+    let mut loads = BTreeMap::<_, Vec<usize>>::new();
+    for (node, view) in &cluster.nodes {
+        let load = plan.partitions().filter(|partition| partition.target.contains(node)).count();
+        loads.entry(&view.zone).or_default().push(load);
+    }
+    let imbalance =
+        |loads: Vec<usize>| loads.iter().max().unwrap_or(&0) - loads.iter().min().unwrap_or(&0);
+    loads.into_values().map(imbalance).max().unwrap_or(0)
+}
+
 /// The number of partitions with two replicas in one zone.
 fn count_shared_zones(plan: &Plan, cluster: &ClusterView) -> usize {
     let shares_zone = |nodes: &[NodeId]| {
@@ -97,11 +109,12 @@ proptest! {
             let distinct: BTreeSet<_> = partition.target.iter().collect();
             prop_assert_eq!(distinct.len(), count, "{}", partition);
         }
-        prop_assert!(replica_imbalance(&first, &cluster) <= 1);
+        prop_assert!(imbalance_in_zones(&first, &cluster) <= 1);
 
         let second = reach_target(&settings, &mut cluster, &first);
         let leaders = second.partitions().filter_map(|partition| partition.target_leader);
-        prop_assert!(imbalance(leaders, &cluster) <= 1);
+        // A node with few replicas can't lead its share.
+        prop_assert!(imbalance(leaders, &cluster) <= 1 || replica_imbalance(&first, &cluster) > 1);
         let last = plan(&settings, &cluster, None);
         prop_assert_eq!(&last.steps, &[]);
         prop_assert_eq!(last.target, first.target);
@@ -121,7 +134,7 @@ proptest! {
             cluster.partitions.insert(PartitionId(partition), view);
         }
         let first = plan(&settings, &cluster, None);
-        prop_assert!(replica_imbalance(&first, &cluster) <= 1);
+        prop_assert!(imbalance_in_zones(&first, &cluster) <= 1);
         prop_assert_eq!(&plan(&settings, &cluster, Some(&first.target)).target, &first.target);
 
         reach_target(&settings, &mut cluster, &first);
@@ -154,16 +167,27 @@ fn replicas_spread_when_nodes_get_zones() {
     assert!(replica_imbalance(&after, &cluster) <= 1);
 }
 
-/// Zone 1 has only one of four nodes. That node can't hold a replica of each partition without
-/// holding more than the others.
+/// The only node of a zone holds a replica of each partition, and so more than the other nodes.
 #[test]
-fn balance_precedes_zones() {
-    let cluster = cluster(64, &[1, 2, 2, 2]);
-    let plan = plan(&settings(Replicas::Three), &cluster, None);
-    assert!(replica_imbalance(&plan, &cluster) <= 1);
-    let in_one_zone =
-        plan.partitions().filter(|partition| !partition.target.contains(&node(0))).count();
-    assert_eq!(in_one_zone, 16);
+fn zones_precede_balance() {
+    for zones in [&[1, 2, 2, 2][..], &[1, 2, 3, 3, 3, 3]] {
+        let cluster = cluster(64, zones);
+        let plan = plan(&settings(Replicas::Three), &cluster, None);
+        assert!(plan.partitions().all(|partition| partition.target.contains(&node(0))));
+        assert!(imbalance_in_zones(&plan, &cluster) <= 1);
+    }
+}
+
+#[test]
+fn largest_cluster_with_uneven_zones_is_planned() {
+    let zones: Vec<_> = [1, 2, 2, 3, 3, 3].repeat(10);
+    let (settings, mut cluster) = (settings(Replicas::Three), cluster(PartitionCount::MAX, &zones));
+    let first = plan(&settings, &cluster, None);
+    reach_target(&settings, &mut cluster, &first);
+    cluster.nodes.insert(node(60), NodeView::new(NodeState::Alive, Some("2".to_owned())));
+    let second = plan(&settings, &cluster, Some(&first.target));
+    assert_eq!(count_shared_zones(&second, &cluster), 0);
+    assert!(imbalance_in_zones(&second, &cluster) <= 1);
 }
 
 #[test]

@@ -124,7 +124,10 @@ fn check_limits(settings: &Settings, cluster: &ClusterView, steps: &[Step]) -> R
     for (&partition, view) in &cluster.partitions {
         let voters = view.voters.keys().copied().collect();
         if is_quorum_alive(cluster, &voters) && view.has_quorum && view.leader.is_some() {
-            moving.extend(view.learners.keys().map(|&node| (partition, node)));
+            let copying = view.learners.iter().filter(|&(&node, progress)| {
+                is_alive(cluster, node) && !progress.is_within(settings.lag_entries_max)
+            });
+            moving.extend(copying.map(|(&node, _)| (partition, node)));
         }
     }
     let mut to: BTreeMap<NodeId, usize> = BTreeMap::new();

@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use stead_model::{NodeId, PartitionId, Random, Term, TimestampMs};
 use stead_placement::{
     Change, ClusterView, NodeState, NodeView, PartitionView, Plan, PlanStatus, Progress, Settings,
-    Step, Target, plan,
+    Step, Target, next_metadata_step, plan,
 };
 
 use super::check;
+
+/// The group that follows the rule of the metadata partition, if the cluster has it.
+pub const METADATA: PartitionId = PartitionId(u16::MAX);
 
 const TICK_MS: u64 = 1_000;
 /// How many entries a new replica lacks, and how many it gets per tick at most.
@@ -44,6 +47,8 @@ pub struct Cluster {
     pub forgets_targets: bool,
     /// The number of learners added since the last reset.
     pub copies: usize,
+    /// The view of the last tick, and all its steps.
+    pub last: (ClusterView, Vec<Step>),
     next_node: u128,
 }
 
@@ -67,6 +72,7 @@ impl Cluster {
             is_unreliable: false,
             forgets_targets: false,
             copies: 0,
+            last: Default::default(),
             next_node: 1,
         };
         assert_eq!(cluster.join(None), first);
@@ -79,6 +85,35 @@ impl Cluster {
         let zone = zone.map(str::to_owned);
         self.nodes.insert(node, NodeView::new(NodeState::Alive, zone));
         node
+    }
+
+    /// A cluster with a metadata partition, and a node at each of the `places`.
+    pub fn at(settings: Settings, partitions: u16, places: &[&str], seed: u64) -> Self {
+        let mut cluster = Self::new(settings, partitions, seed);
+        cluster.groups.insert(METADATA, cluster.groups[&PartitionId(0)].clone());
+        cluster.nodes.clear();
+        cluster.next_node = 1;
+        places.iter().for_each(|place| _ = cluster.join_at(place));
+        cluster
+    }
+
+    /// Adds a node at `region/zone/machine`. Any part may be empty or missing.
+    pub fn join_at(&mut self, place: &str) -> NodeId {
+        let part = |position| place.split('/').nth(position).filter(|name| !name.is_empty());
+        let node = self.join(part(1));
+        let view = self.nodes.get_mut(&node).expect("the new node");
+        view.region = part(0).map(|name| name.parse().expect("a region"));
+        view.machine = part(2).map(str::to_owned);
+        node
+    }
+
+    /// A node's region, or an empty text.
+    pub fn region(&self, node: NodeId) -> &str {
+        self.nodes[&node].region.as_ref().map_or("", |region| region.as_str())
+    }
+
+    pub fn nodes_in(&self, region: &str) -> Vec<NodeId> {
+        self.nodes.keys().copied().filter(|&node| self.region(node) == region).collect()
     }
 
     pub fn set_state(&mut self, node: NodeId, state: NodeState) {
@@ -150,14 +185,21 @@ impl Cluster {
         self.now = self.now.plus_ms(TICK_MS);
         self.elect();
         self.copy();
-        let view = self.view();
+        let mut view = self.view();
+        let metadata = view.partitions.remove(&METADATA);
         let previous = self.target.take().filter(|_| !self.forgets_targets);
         let plan = plan(&self.settings, &view, previous.as_ref());
         check(&self.settings, &view, &plan.steps).expect("the plan is valid");
         self.target = Some(plan.target.clone());
-        for step in &plan.steps {
+        let mut steps = plan.steps.clone();
+        if let Some(group) = metadata {
+            steps.extend(next_metadata_step(&self.settings, &view, METADATA, &group));
+            view.partitions.insert(METADATA, group);
+        }
+        for step in &steps {
             self.begin(step);
         }
+        self.last = (view, steps);
         self.carry_out();
         self.assert_invariants();
         plan
@@ -224,7 +266,8 @@ impl Cluster {
         } else {
             (false, 0)
         };
-        self.copies += usize::from(matches!(step, Step::AddLearner { .. }));
+        self.copies +=
+            usize::from(matches!(step, Step::AddLearner { .. }) && step.partition() != METADATA);
         if !lost {
             let group = self.groups.get_mut(&step.partition()).expect("a group");
             group.step = Some((step.clone(), ticks));
@@ -296,10 +339,15 @@ impl Cluster {
     /// Whether all partitions have reached their target and all alive replicas have caught up.
     pub fn is_settled(&self, plan: &Plan) -> bool {
         let lags = |group: &Group| {
-            let mut voters = group.voters.iter().filter(|&&voter| self.is_alive(voter));
-            voters.any(|voter| group.lag.get(voter).is_some_and(|&lag| lag > 0))
+            let mut replicas =
+                group.voters.union(&group.learners).filter(|&&node| self.is_alive(node));
+            replicas.any(|node| group.lag.get(node).is_some_and(|&lag| lag > 0))
         };
         plan.partitions().all(|partition| partition.status == PlanStatus::Settled)
+            && self.last.1.is_empty()
+            && self.groups.get(&METADATA).is_none_or(|group| {
+                self.last.0.partitions[&METADATA].change.is_none() && group.leader.is_some()
+            })
             && !self
                 .groups
                 .values()
@@ -312,15 +360,15 @@ impl Cluster {
             let plan = self.tick();
             if self.is_settled(&plan) {
                 for _ in 0..20 {
-                    let plan = self.tick();
-                    assert!(plan.steps.is_empty(), "not stable: {:?}", plan.steps);
+                    self.tick();
+                    assert!(self.last.1.is_empty(), "not stable: {:?}", self.last.1);
                 }
                 return;
             }
         }
         let plan = self.tick();
         let plans: Vec<_> = plan.partitions().map(ToString::to_string).collect();
-        panic!("not settled after {ticks_max} ticks: {:#?}\n{}", plan.steps, plans.join("\n"));
+        panic!("not settled after {ticks_max} ticks: {:#?}\n{}", self.last.1, plans.join("\n"));
     }
 
     /// Asserts that every partition has all replicas, and that nodes are balanced.
@@ -339,7 +387,15 @@ impl Cluster {
             let (least, most) = (least.expect("a node"), most.expect("a node"));
             assert!(most - least <= 1, "{what} are unbalanced: {loads:?}");
         };
-        assert_even(available.iter().map(|&node| self.voters_on(node)).collect(), "replicas");
-        assert_even(available.iter().map(|&node| self.led_by(node)).collect(), "leaders");
+        // The rule for zones goes before the balance between them.
+        let zones: BTreeSet<_> = available.iter().map(|node| &self.nodes[node].zone).collect();
+        for zone in &zones {
+            let nodes = available.iter().filter(|node| self.nodes[node].zone == **zone);
+            assert_even(nodes.map(|&node| self.voters_on(node)).collect(), "replicas");
+        }
+        let loads: BTreeSet<_> = available.iter().map(|&node| self.voters_on(node)).collect();
+        if loads.last().zip(loads.first()).is_some_and(|(most, least)| most - least <= 1) {
+            assert_even(available.iter().map(|&node| self.led_by(node)).collect(), "leaders");
+        }
     }
 }

@@ -5,4 +5,4 @@ mod checker;
 mod cluster;
 
 pub use checker::check;
-pub use cluster::Cluster;
+pub use cluster::{Cluster, METADATA};
