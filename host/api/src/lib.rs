@@ -15,6 +15,7 @@ mod consumer_groups;
 mod deployments;
 mod entities;
 mod feed;
+mod standby;
 mod status;
 mod subscription_problems;
 mod subscriptions;
@@ -24,14 +25,16 @@ mod view_number;
 mod views;
 
 pub use backup::{BackupRequest, BackupResponse, CollectionsPart, Cut, ReplicaRead};
-pub use calls::{CallError, CallService, CommandReply, DeferredCommand, PossibleRecord};
+pub use calls::{
+    CallError, CallService, CommandReply, DeferredCommand, Freshness, LocalReply, PossibleRecord,
+};
 pub use cluster_changes::{
-    ClusterChangeError, ClusterService, CreatedCluster, DrainResponse, QuorumRecoveryReport,
-    QuorumRecoveryRequest, RecoveredPartition, ReplicaLog, SkippedPartition,
+    ClusterChangeError, ClusterService, CreatedCluster, DrainResponse, PreferredRegions,
+    QuorumRecoveryReport, QuorumRecoveryRequest, RecoveredPartition, ReplicaLog, SkippedPartition,
 };
 pub use cluster_status::{
-    ClusterNode, ClusterPartition, ClusterStatus, MachineMajority, NodeLiveness, QuorumLoss,
-    ReplicaMove, TargetPlacement,
+    ClusterNode, ClusterPartition, ClusterStatus, DomainKind, FatalLoss, MachineMajority,
+    MeasuredRoundTrip, NodeLiveness, QuorumLoss, RegionTraffic, ReplicaMove, TargetPlacement,
 };
 pub use collections::{
     CollectionCall, CollectionError, CollectionEvent, CollectionEvents, CollectionFuture,
@@ -42,6 +45,10 @@ pub use consumer_groups::{AckId, AckIdError, Acknowledgement, LeasedEvent};
 pub use deployments::{ComponentInfo, DeployError, DeployedType, TypeService, VersionInfo};
 pub use entities::{EntityService, EntitySnapshot, EntityStatus, EventPage, StoredEvent};
 pub use feed::{FeedEvent, FeedPage, FeedQuery, FeedService};
+pub use standby::{
+    ClusterRole, PEER_MESSAGE_BYTES_MAX, PeerError, PeerLink, Promotion, StandbyError,
+    StandbyService, StandbyStatus,
+};
 pub use status::{NodeCounters, NodeStatus, PRIVATE_DETAIL, StatusService};
 pub use subscription_problems::{ProblemCount, ProblemsBySubscription, SubscriptionProblems};
 pub use subscriptions::{DeadLetter, SubscriptionReport, SubscriptionService, SubscriptionStatus};
@@ -67,6 +74,7 @@ pub trait Service:
     + CollectionService
     + StatusService
     + ClusterService
+    + StandbyService
     + Send
     + Sync
     + 'static
@@ -83,6 +91,7 @@ impl<S> Service for S where
         + CollectionService
         + StatusService
         + ClusterService
+        + StandbyService
         + Send
         + Sync
         + 'static

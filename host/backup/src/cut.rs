@@ -33,12 +33,13 @@ pub trait CutNodes {
     fn commits(&self, nodes: Nodes) -> impl Future<Output = Commits> + Send;
 }
 
-/// Determines a cut. `copied_through` is where the backup continues.
+/// Determines a cut. `id` is random, and `copied_through` is where the backup or the standby continues.
 ///
 /// # Errors
 /// If a partition has no leader, or its leader changes.
 pub async fn determine_cut(
     cluster: &impl CutNodes,
+    id: u64,
     nodes: Nodes,
     count: PartitionCount,
     copied_through: BTreeMap<PartitionId, LogIndex>,
@@ -50,7 +51,6 @@ pub async fn determine_cut(
     {
         return Err(CallError::unavailable(format!("partition {partition} has no leader")));
     }
-    let id = rand::random();
     let paused = cluster.pause(before.values().map(|(leader, _)| *leader).collect(), id).await;
     let cut = cluster.commits(paused.clone()).await;
     let after = cluster.commits(cluster.resume(paused, id).await).await;
@@ -60,5 +60,7 @@ pub async fn determine_cut(
     if terms(&before) == terms(&cut) && terms(&cut) == terms(&after) {
         return Ok(cut);
     }
-    Err(CallError::unavailable("a leader changed or responded late, or another backup is running"))
+    Err(CallError::unavailable(
+        "a leader changed or responded late, or another cut was in progress",
+    ))
 }

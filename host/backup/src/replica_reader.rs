@@ -1,4 +1,4 @@
-//! Reads this node's stores and logs for a backup.
+//! Reads this node's stores and logs for a backup or a standby.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -39,7 +39,8 @@ impl ReplicaReader {
         if partition > self.count.metadata() {
             return Err(unavailable("there is no such partition"));
         }
-        let read = spawn_blocking(move || match read {
+        let is_simulated = self.journal.is_simulated();
+        let read = move || match read {
             ReplicaRead::Entries(after, through) => {
                 let entries = self
                     .journal
@@ -53,13 +54,14 @@ impl ReplicaReader {
             }
             ReplicaRead::OpenExport => self.open_export(partition),
             ReplicaRead::Chunk { export, index } => self.chunk(export, index),
-        });
-        read.await.map_err(unavailable)?
+        };
+        if is_simulated { read() } else { spawn_blocking(read).await.map_err(unavailable)? }
     }
 
     fn open_export(self: Arc<Self>, partition: PartitionId) -> Result<BackupResponse, CallError> {
         let export = self.journal.reader(partition).export().map_err(unavailable)?;
-        let (id, last, mut exports) = (rand::random(), export.last_applied(), self.exports());
+        let id = self.journal.random_u64().map_err(unavailable)?;
+        let (last, mut exports) = (export.last_applied(), self.exports());
         if last == EntryId::default() {
             return Err(unavailable("the partition is still being created"));
         }

@@ -15,12 +15,14 @@ use stead_consensus::ClusterMode;
 use stead_egress::EgressOptions;
 use stead_gossip::{Config as GossipConfig, Gossip, GossipOptions, Identity, Zone};
 use stead_journal::JournalError;
-use stead_model::{FormatLevel, NodeId, SequenceNumber};
+use stead_model::{ClusterId, FormatLevel, NodeId, Region, RoundTrip, SequenceNumber};
 use stead_node::{
     Node, NodeOptions, NodeThreads, OpenError, SandboxGuests, TypeCatalog, run_blocking,
 };
 use stead_placement::Settings;
-use stead_transport::{ChannelLimits, MutualTls, PerChannel, Transport, TransportConfig};
+use stead_transport::{
+    BlockedPeers, ChannelLimits, MutualTls, PerChannel, Transport, TransportConfig,
+};
 use stead_views::{ViewOptions, Views};
 use tokio::{
     runtime::{Handle, Runtime},
@@ -52,6 +54,7 @@ use crate::{
         limits::channel_limits,
         node_transport::{IncomingMessages, NodeTransport},
     },
+    standby::{RoleFile, StandbyOptions, cluster_mode},
     view_copies::ViewCopies,
     view_feeds::ViewFeeds,
 };
@@ -140,7 +143,7 @@ impl Cluster {
 
     fn open_single(
         options: NodeOptions,
-        ServiceOptions { egress, views, collections, level_max }: ServiceOptions,
+        ServiceOptions { egress, views, collections, standby, level_max }: ServiceOptions,
         reader: &GuestReader,
         runtime: &Handle,
     ) -> Result<(Self, ClusterThreads), OpenError> {
@@ -163,15 +166,23 @@ impl Cluster {
                 transport: &transport,
                 removed,
                 liveness,
+                region: None,
+                round_trip: RoundTrip::default(),
                 placement: Settings::default(),
                 details: OwnDetails::new(None, HandoverOptions::default()),
                 level_max,
                 egress,
+                standby,
+                role_file: RoleFile::of(&directory),
                 problems: Arc::new(move || problems.problems()),
             },
         );
         let cluster = Self::new(node, core, None, &directory, views, collections, reader);
-        for task in cluster.tasks() {
+        let (standby, own_id) = (&cluster.0.core.standby, cluster.0.node.consensus().node_id());
+        runtime
+            .block_on(standby.join(ClusterId(own_id.get())))
+            .map_err(|error| OpenError::Cluster(error.to_string()))?;
+        for task in cluster.tasks().into_iter().chain([standby.run()]) {
             cluster.spawn(runtime, task);
         }
         let types = &cluster.0.core.type_sync;
@@ -186,7 +197,7 @@ impl Cluster {
 
     fn open_member(
         options: NodeOptions,
-        ServiceOptions { egress, views, collections, level_max }: ServiceOptions,
+        ServiceOptions { egress, views, collections, standby, level_max }: ServiceOptions,
         reader: &GuestReader,
         cluster: ClusterOptions,
         file: Option<ClusterFile>,
@@ -196,9 +207,10 @@ impl Cluster {
         let directory = options.directory.clone();
         let limits =
             channel_limits(&options).map_err(|error| OpenError::Cluster(error.to_string()))?;
-        let (blocked, removed) = (NodeBlocklist::default(), NodeBlocklist::default());
-        let transport = NodeTransport::new(blocked.clone());
-        let mode = ClusterMode::Clustered(Arc::new(transport.clone()));
+        let (blocked, removed) = (BlockedPeers::default(), NodeBlocklist::default());
+        let transport = NodeTransport::default();
+        let mode = cluster_mode(&RoleFile::of(&directory), Arc::new(transport.clone()))
+            .map_err(|error| OpenError::Cluster(error.to_string()))?;
         let (node, threads) = Node::open(options, mode)?;
         let transport_runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -219,10 +231,14 @@ impl Cluster {
                 transport: &transport,
                 removed: removed.clone(),
                 liveness: liveness.clone(),
+                region: cluster.region.clone(),
+                round_trip: cluster.round_trip,
                 placement: cluster.placement.clone(),
                 details: OwnDetails::new(cluster.machine.clone(), cluster.handover),
                 level_max,
                 egress,
+                standby,
+                role_file: RoleFile::of(&directory),
                 problems: Arc::new(move || {
                     problems.problems().into_iter().chain(membership.problems()).collect()
                 }),
@@ -232,14 +248,13 @@ impl Cluster {
             is_enabled: cluster.has_fault_injection,
             own_id,
             gossip: gossip.clone(),
-            blocked: blocked.clone(),
+            blocked,
         };
         let incoming = IncomingMessages {
             consensus: node.consensus().clone(),
             server: Arc::downgrade(core.server()),
             runtime: runtime.clone(),
             removed: removed.clone(),
-            blocked,
         };
         let initial_replication = InitialReplication::of(&directory);
         if file.is_none() {
@@ -322,6 +337,7 @@ impl Cluster {
         if core.details.handover.mode == HandoverMode::Leaderships
             || !has_joined
             || member.state.has_failed()
+            || self.0.node.consensus().is_suspended()
         {
             return Ok(());
         }
@@ -435,10 +451,14 @@ struct CoreParts<'a> {
     transport: &'a NodeTransport,
     removed: NodeBlocklist,
     liveness: LivenessTable,
+    region: Option<Region>,
+    round_trip: RoundTrip,
     placement: Settings,
     details: OwnDetails,
     level_max: FormatLevel,
     egress: EgressOptions,
+    standby: StandbyOptions,
+    role_file: RoleFile,
     problems: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
 }
 
@@ -455,9 +475,13 @@ fn core(node: &Node, parts: CoreParts<'_>) -> Core<SandboxGuests> {
         liveness: parts.liveness,
         problems: parts.problems,
         counters: Arc::new(move || counting_node.counters()),
+        region: parts.region,
+        round_trip: parts.round_trip,
         placement: parts.placement,
         details: parts.details,
         egress: parts.egress,
+        standby: parts.standby,
+        role_storage: Arc::new(parts.role_file),
         level_max: parts.level_max,
         planted_bug: None,
     })
@@ -479,12 +503,13 @@ fn start_gossip(
     };
     let socket = options.gossip_socket.try_clone().map_err(|error| error.to_string())?;
     Gossip::start(GossipOptions {
-        config: GossipConfig::default(),
+        config: GossipConfig::for_round_trip(options.round_trip),
         identity,
         cluster: file.map(|file| file.cluster),
         socket,
         seed: rand::random(),
         secret: options.secret.clone(),
+        delays: options.link_delays.clone(),
     })
     .map_err(|error| error.to_string())
 }
@@ -520,6 +545,13 @@ impl Joining {
         let id = file.cluster;
         tracing::info!(cluster = %id, is_new = file.is_creating, "this node is in a cluster");
         core.level.refresh().await?;
+        core.standby.join(id).await?;
+        if file.is_creating && core.standby.is_to_follow() {
+            if has_groups(node).await {
+                return Err(JoinError::StandbyWithData);
+            }
+            core.standby.create().await?;
+        }
         // Removed nodes must be known before the first message of one.
         core.decisions.refresh().await;
         for task in cluster.tasks() {
@@ -530,9 +562,12 @@ impl Joining {
         let _ = core.type_sync.wait_for_replica().await;
         let mut config = TransportConfig {
             limits,
-
+            region: options.region.clone(),
+            delays: options.link_delays.clone(),
+            blocked: member.faults.blocked.clone(),
             ..TransportConfig::new(node.consensus().node_id(), epoch, id)
-        };
+        }
+        .with_round_trip(options.round_trip);
         if let Some(secret) = &options.secret {
             config.security = Arc::new(MutualTls::new(secret).map_err(JoinError::Tls)?);
         }
@@ -564,14 +599,18 @@ impl Joining {
             consensus: node.consensus().clone(),
             liveness: member.liveness.clone(),
             duplicate: Arc::clone(&member.state.duplicate),
+            level: Arc::clone(&core.level),
         };
         cluster.spawn(&runtime, Box::pin(monitor.run(events)));
         let seeds = refresh_seeds(member.gossip.clone(), options.seeds);
         cluster.spawn(&runtime, Box::pin(seeds));
         if file.is_creating {
-            create_groups(node).await?;
+            if !node.consensus().is_suspended() {
+                create_groups(node).await?;
+            }
             store(ClusterFile { is_creating: false, ..file }, &directory).await?;
         }
+        cluster.spawn(&runtime, core.standby.run());
         let controller = Arc::clone(&core.controller);
         cluster.spawn(&runtime, Box::pin(async move { controller.run().await }));
         cluster.spawn(&runtime, Box::pin(cluster.clone().report_readiness()));
@@ -633,6 +672,7 @@ async fn find_cluster(
             may_create: options.may_create,
             has_seeds: !options.seeds.is_empty(),
             grace: options.bootstrap_grace,
+            round_trip: options.round_trip,
         },
         directory: directory.to_owned(),
     };

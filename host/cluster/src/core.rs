@@ -7,16 +7,16 @@ use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use stead_api::{
     CallError, ClusterChangeError, CommandReply, DeployError, DrainResponse, FeedPage, FeedQuery,
-    NodeCounters, ViewError,
+    Freshness, LocalReply, NodeCounters, ViewError,
 };
 use stead_backup::ReplicaReader;
 use stead_collections::Collections;
 use stead_consensus::Consensus;
-use stead_delivery::{EffectDelivery, EventLeases};
+use stead_delivery::{DeliveryGate, DeliveryPause, EffectDelivery, EventLeases};
 use stead_egress::{Egress, EgressOptions};
 use stead_model::{
-    Address, Command, EffectId, EntityType, FormatLevel, NodeId, PartitionCount, Query,
-    SequenceNumber,
+    Address, Command, EffectId, EntityType, FormatLevel, NodeId, PartitionCount, Query, Region,
+    RoundTrip, SequenceNumber,
 };
 use stead_node::{ActorGuests, Clock, Partitions, ServiceChange, TypeCatalog, TypeChange};
 use stead_placement::Settings;
@@ -25,6 +25,7 @@ use tokio::time::Instant;
 
 use crate::{
     entity_server::EntityServer,
+    local_reads::{replica::LocalReplicas, routing::LocalReads},
     membership::{liveness::LivenessTable, node_blocklist::NodeBlocklist},
     message_router::Messages,
     metadata::{
@@ -44,20 +45,21 @@ use crate::{
     own_groups::OwnGroups,
     placement::{
         controller::PlacementController, drain::Drain, executor::StepExecutor,
-        prerequisites::LeaderPrerequisites, step_tracker::StepTracker,
+        prerequisites::LeaderPrerequisites, region_sync::RegionSync, step_tracker::StepTracker,
     },
     planted_bug::PlantedBug,
     recovery::{quorum_loss::QuorumLossDetector, quorum_recovery::QuorumRecovery},
     requests::{
         Handlers, cancel_drain::CancelDrain, change_type::ChangeType, change_view::ChangeView,
-        drain, feed::Feed, resolve_dead_letter::ResolveDeadLetter,
+        drain, feed::Feed, prefer_regions::PreferRegions, resolve_dead_letter::ResolveDeadLetter,
     },
     router::{LeaderDirectory, Router},
     rpc::{
-        client::{RpcClient, RpcTransport},
+        client::{RpcClient, RpcTransport, needs_level},
         request::Request,
         server::RpcServer,
     },
+    standby::{Gate, RoleStorage, Standby, StandbyOptions, StandbyParts},
     wire::Wire as _,
 };
 
@@ -92,12 +94,20 @@ pub struct CoreOptions<G: ActorGuests> {
     pub problems: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     /// Returns the counters of this node.
     pub counters: Arc<dyn Fn() -> NodeCounters + Send + Sync>,
+    /// This node's data centre.
+    pub region: Option<Region>,
+    /// The longest round trip between two nodes.
+    pub round_trip: RoundTrip,
     /// The settings of placement.
     pub placement: Settings,
     /// This node's machine and handover.
     pub details: OwnDetails,
     /// What entities can reach outside the cluster.
     pub egress: EgressOptions,
+    /// The other cluster of a pair.
+    pub standby: StandbyOptions,
+    /// Keeps the node's role in that pair.
+    pub role_storage: Arc<dyn RoleStorage>,
     /// The highest format level that this node supports.
     pub level_max: FormatLevel,
     /// A deliberate bug, for the simulation.
@@ -130,9 +140,15 @@ pub struct Core<G: ActorGuests> {
     pub status: StatusReporter,
     /// What this node reports about its machine and its handover.
     pub details: Arc<OwnDetails>,
+    /// The cluster's role in a pair of clusters.
+    pub standby: Arc<Standby>,
+    /// Lets requests pass while the cluster is the primary.
+    pub gate: Gate,
+    deliveries: Arc<DeliveryGate>,
     pub(crate) level: Arc<ClusterLevel>,
     count: PartitionCount,
     egress: Egress,
+    local_reads: Arc<LocalReads<G>>,
     rpc: RpcClient,
     pub(crate) handlers: Handlers<G>,
     server: Arc<RpcServer>,
@@ -153,9 +169,13 @@ impl<G: ActorGuests> Core<G> {
             liveness,
             problems,
             counters,
+            region,
+            round_trip,
             placement: settings,
             details,
             egress,
+            standby,
+            role_storage,
             level_max,
             planted_bug,
         } = options;
@@ -163,6 +183,8 @@ impl<G: ActorGuests> Core<G> {
         let leaders: Arc<dyn LeaderDirectory> = Arc::new(consensus.clone());
         let replicas = settings.replicas.get();
         let rpc = RpcClient::new(own_id, transport);
+        rpc.set_round_trip(round_trip);
+        consensus.set_round_trip(round_trip);
         let details = Arc::new(details);
         let metadata = MetadataLeader::new(Arc::clone(&leaders), count, rpc.clone());
         let log = MetadataLog::new(consensus.clone(), count, clock.clone());
@@ -202,7 +224,16 @@ impl<G: ActorGuests> Core<G> {
         );
         let executor =
             Arc::new(StepExecutor::new(consensus.clone(), count, liveness.clone(), rpc.clone()));
+        let regions = Arc::new(RegionSync::new(
+            region,
+            consensus.clone(),
+            count,
+            liveness.clone(),
+            reports.clone(),
+            log.clone(),
+        ));
         let controller = Arc::new(PlacementController {
+            regions: Arc::clone(&regions),
             settings,
             consensus: consensus.clone(),
             count,
@@ -248,27 +279,51 @@ impl<G: ActorGuests> Core<G> {
             log: log.clone(),
             sync: Arc::clone(&type_sync),
             catalog: Arc::clone(&catalog),
-            clock,
+            clock: clock.clone(),
             liveness: liveness.clone(),
             rpc: rpc.clone(),
         };
         let sync = Arc::clone(&type_sync);
         let problems = Arc::new(move || [problems(), Vec::from_iter(sync.problem())].concat());
-        let groups = OwnGroups { consensus: consensus.clone(), count };
+        let (gate, deliveries) = (Gate::default(), Arc::<DeliveryGate>::default());
+        let groups = OwnGroups { consensus: consensus.clone(), count, gate: gate.clone() };
         let health = Arc::new(HealthReporter::new(consensus.clone(), partitions.clone(), problems));
         let reported = Arc::clone(&level);
         let collections = Arc::default();
+        let standby = Arc::new(Standby::new(StandbyParts {
+            options: standby,
+            storage: role_storage,
+            gate: gate.clone(),
+            deliveries: Arc::clone(&deliveries),
+            consensus: consensus.clone(),
+            count,
+            voters: replicas,
+            clock,
+            rpc: rpc.clone(),
+            liveness: liveness.clone(),
+            level: Arc::clone(&level),
+            catalog: Arc::clone(&catalog),
+            type_sync: Arc::clone(&type_sync),
+            collections: Arc::clone(&collections),
+            planted_bug,
+        }));
+        let entities = Arc::new(EntityServer {
+            groups: groups.clone(),
+            partitions,
+            catalog: Arc::clone(&catalog),
+        });
+        let local_replicas =
+            Arc::new(LocalReplicas::new(Arc::clone(&entities), gate.clone(), planted_bug));
+        let local_reads =
+            Arc::new(LocalReads::new(Arc::clone(&local_replicas), liveness.clone(), rpc.clone()));
         let handlers = Handlers {
             prerequisites: Arc::new(LeaderPrerequisites {
                 types: Arc::clone(&type_sync),
                 collections: Arc::clone(&collections),
             }),
             collections,
-            entities: Arc::new(EntityServer {
-                groups: groups.clone(),
-                partitions,
-                catalog: Arc::clone(&catalog),
-            }),
+            entities,
+            local_replicas,
             groups: Arc::new(groups),
             catalog: Arc::clone(&catalog),
             type_sync: Arc::clone(&type_sync),
@@ -282,11 +337,14 @@ impl<G: ActorGuests> Core<G> {
             executor: Arc::clone(&executor),
             controller: Arc::clone(&controller),
             drain: Arc::new(drain),
+            regions,
+            own_region: Arc::new((liveness.clone(), rpc.clone())),
             removals: Arc::new((log, Arc::clone(&decisions))),
             removed: Arc::new(removed.clone()),
             replicas: Arc::new(ReplicaReader::new(consensus.journal().clone(), count)),
             leases: Arc::new(EventLeases::new(consensus, Arc::clone(&catalog))),
-            pause: Arc::default(),
+            pause: Arc::new(DeliveryPause::new(round_trip)),
+            standby: Arc::clone(&standby),
         };
         let mut server = RpcServer::new(own_id, removed);
         handlers.add_to(&mut server);
@@ -300,6 +358,9 @@ impl<G: ActorGuests> Core<G> {
         };
         Self {
             details,
+            standby,
+            gate,
+            deliveries,
             level,
             router: Router::new(leaders, count, rpc.clone(), planted_bug),
             quorum_loss: quorum_loss.clone(),
@@ -323,6 +384,7 @@ impl<G: ActorGuests> Core<G> {
             },
             count,
             egress: Egress::new(egress, Arc::new(is_node)),
+            local_reads,
             rpc,
             handlers,
             server,
@@ -341,11 +403,14 @@ impl<G: ActorGuests> Core<G> {
     pub fn tasks(&self) -> Vec<BoxFuture<'static, ()>> {
         let (types, decisions) = (Arc::clone(&self.type_sync), Arc::clone(&self.decisions));
         let (views, level) = (Arc::clone(&self.deployed_views), Arc::clone(&self.level));
+        let regions = Arc::clone(&self.handlers.regions);
         let mut tasks: Vec<BoxFuture<'static, ()>> = vec![
             Box::pin(async move { level.current.run().await }),
             Box::pin(async move { types.run().await }),
             Box::pin(async move { decisions.run().await }),
+            Box::pin(async move { regions.run().await }),
             Box::pin(async move { views.run().await }),
+            Box::pin(Arc::clone(&self.local_reads).run()),
         ];
         let partitions = &self.handlers.entities.partitions;
         tasks.extend(partitions.take_deliveries().map(|deliveries| {
@@ -353,6 +418,7 @@ impl<G: ActorGuests> Core<G> {
                 Messages(self.router.clone(), Arc::clone(&self.type_sync)),
                 Arc::clone(&self.catalog),
                 self.egress.clone(),
+                Arc::clone(&self.deliveries),
                 Arc::clone(&self.handlers.pause),
                 Arc::clone(&self.handlers.leases),
                 Arc::clone(&self.handlers.collections),
@@ -377,6 +443,7 @@ impl<G: ActorGuests> Core<G> {
         command: Command,
         deadline: Instant,
     ) -> Result<CommandReply, CallError> {
+        let _admission = self.gate.admit(deadline).await?;
         self.check_type(&command.address.entity_type)?;
         let result = self.router.command(&command, deadline).await;
         self.explain(&command.address, result).await
@@ -387,9 +454,25 @@ impl<G: ActorGuests> Core<G> {
     /// # Errors
     /// See [`CallError`].
     pub async fn query(&self, query: Query, deadline: Instant) -> Result<Vec<u8>, CallError> {
+        let _admission = self.gate.admit(deadline).await?;
         self.check_type(&query.address.entity_type)?;
         let result = self.router.query(&query, deadline).await;
         self.explain(&query.address, result).await
+    }
+
+    /// Answers a query from a replica in this node's region. If none is fresh enough, the leader answers.
+    ///
+    /// # Errors
+    /// See [`CallError`].
+    pub async fn local_query(
+        &self,
+        query: Query,
+        freshness: Freshness,
+        deadline: Instant,
+    ) -> Result<LocalReply, CallError> {
+        self.check_type(&query.address.entity_type)?;
+        let linearizable = |query| self.query(query, deadline);
+        self.local_reads.query(query, freshness, deadline, linearizable).await
     }
 
     /// Reads events of a partition: from this node's replica, as far as it has more, and then from the leader.
@@ -403,6 +486,9 @@ impl<G: ActorGuests> Core<G> {
             return Err(CallError::unavailable(reason));
         }
         let consensus = &self.handlers.groups.consensus;
+        if self.gate.is_following() {
+            return self.handlers.entities.partitions.feed(query).await;
+        }
         let group = consensus.group_status(query.partition).await;
         let own_id = consensus.node_id();
         let is_member = group.voters.contains(&own_id) || group.learners.contains(&own_id);
@@ -450,9 +536,15 @@ impl<G: ActorGuests> Core<G> {
         address: Address,
         request: impl FnOnce(Address) -> R,
     ) -> Result<T, CallError> {
+        self.check_leaders()?;
         let partition = self.count.partition_of(&address);
         let result = self.router.on_leader(partition, request(address.clone())).await;
         self.explain(&address, result).await
+    }
+
+    /// Checks that the cluster is of a kind that has leaders. A standby isn't.
+    pub(crate) fn check_leaders(&self) -> Result<(), CallError> {
+        if self.gate.is_following() { self.gate.check() } else { Ok(()) }
     }
 
     /// Adds the reason to an error if the entity's partition has lost its quorum.
@@ -524,6 +616,24 @@ impl<G: ActorGuests> Core<G> {
     /// If the node is unknown, or there is no metadata leader.
     pub async fn cancel_drain(&self, node: NodeId) -> Result<DrainResponse, ClusterChangeError> {
         self.decide(CancelDrain { node }).await
+    }
+
+    /// Sets the regions whose nodes should lead, and waits until this node knows them.
+    ///
+    /// # Errors
+    /// If the regions are refused, or there is no metadata leader.
+    pub async fn prefer_regions(&self, regions: Vec<Region>) -> Result<(), ClusterChangeError> {
+        if !self.level.reaches(FormatLevel::REGIONS).await {
+            let reason = needs_level("a preference for regions", FormatLevel::REGIONS);
+            return Err(ClusterChangeError::Refused(reason));
+        }
+        let request = PreferRegions { regions };
+        self.metadata.change(&request, NODE_CHANGE_TIMEOUT).await?;
+        let recorded = &self.handlers.regions.recorded;
+        let is_known = recorded.wait_for(|known| known.preferred == request.regions);
+        // The change is made; this node may only show it a little later.
+        let _ = tokio::time::timeout(DECISION_TIMEOUT, is_known).await;
+        Ok(())
     }
 
     /// Makes a decision about a node on the metadata leader, and waits until this node knows it.

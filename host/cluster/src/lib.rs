@@ -12,14 +12,18 @@
 //! - `placement`: the placement controller, its steps, draining nodes.
 //! - `handover`: a stopping node stays until its groups are safe without it.
 //! - `recovery`: partitions without a quorum.
+//! - `standby`: the cluster's role in a pair of clusters: following, switchover, promotion, fencing.
 //! - `operations`: status, health, fault injection.
 #![forbid(unsafe_code)]
 
 mod cluster;
+mod cluster_cut;
 mod collections;
 mod core;
+mod durable_file;
 mod entity_server;
 mod handover;
+mod local_reads;
 mod membership;
 mod message_router;
 mod metadata;
@@ -33,6 +37,7 @@ mod requests;
 mod router;
 mod rpc;
 mod service;
+mod standby;
 #[cfg(test)]
 mod test_consensus;
 mod view_copies;
@@ -56,6 +61,10 @@ pub use operations::node_details::OwnDetails;
 pub use options::{AdvertisedAddresses, ClusterOptions, ServiceOptions};
 pub use planted_bug::PlantedBug;
 pub use rpc::client::{RpcError, RpcTransport};
+pub use standby::{
+    FollowedPosition, Gate, RoleStorage, RoleStorageError, Standby, StandbyFailure, StandbyOptions,
+    cluster_mode,
+};
 pub use stead_bootstrap::Seed;
 pub use stead_collections::CollectionOptions;
 pub use stead_consensus::SnapshotTransferLimits;

@@ -10,11 +10,11 @@ use stead_bootstrap::Seed;
 use stead_collections::CollectionOptions;
 use stead_consensus::SnapshotTransferLimits;
 use stead_egress::EgressOptions;
-use stead_model::FormatLevel;
+use stead_model::{FormatLevel, LinkDelays, Region, RoundTrip};
 use stead_placement::Settings;
 use stead_views::ViewOptions;
 
-use crate::handover::options::HandoverOptions;
+use crate::{handover::options::HandoverOptions, standby::StandbyOptions};
 
 /// The settings of what a node serves, alone or in a cluster.
 pub struct ServiceOptions {
@@ -24,6 +24,8 @@ pub struct ServiceOptions {
     pub views: ViewOptions,
     /// The collections.
     pub collections: CollectionOptions,
+    /// The other cluster of a pair.
+    pub standby: StandbyOptions,
     /// The highest format level that the node supports.
     pub level_max: FormatLevel,
 }
@@ -46,6 +48,10 @@ pub struct ClusterOptions {
     pub may_create: bool,
     /// How long a majority waits for the remaining expected nodes before it creates the cluster.
     pub bootstrap_grace: Duration,
+    /// The data centre.
+    pub region: Option<Region>,
+    /// The longest round trip between two nodes.
+    pub round_trip: RoundTrip,
     /// The failure zone; empty for none.
     pub zone: String,
     /// The machine that runs the node, if known.
@@ -56,6 +62,8 @@ pub struct ClusterOptions {
     pub placement: Settings,
     /// Whether operators may cut the node off from others, to test the cluster.
     pub has_fault_injection: bool,
+    /// Fault injection: delays between this node and other regions.
+    pub link_delays: Option<LinkDelays>,
     /// The limits on copying replicas to other nodes.
     pub snapshot_transfers: SnapshotTransferLimits,
 }

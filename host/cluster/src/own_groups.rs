@@ -7,6 +7,8 @@ use stead_consensus::Consensus;
 use stead_model::{Address, PartitionCount, PartitionId};
 use tokio::sync::oneshot;
 
+use crate::standby::Gate;
+
 /// How long a quorum may take to confirm this node's leadership.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -14,6 +16,7 @@ const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct OwnGroups {
     pub consensus: Consensus,
     pub count: PartitionCount,
+    pub gate: Gate,
 }
 
 impl OwnGroups {
@@ -36,6 +39,7 @@ impl OwnGroups {
     /// A leader that is cut off from its followers, or whose disk doesn't respond, accepts nothing:
     /// it could not report the outcome.
     pub fn check_can_commit(&self, address: &Address) -> Result<(), CallError> {
+        self.gate.check()?;
         let partition = self.count.partition_of(address);
         if self.consensus.is_disk_stalled() {
             return Err(CallError::unavailable("the disk of this node doesn't respond"));
@@ -59,7 +63,8 @@ impl OwnGroups {
                 // The caller may have stopped waiting.
                 let _ = sender.send(is_leader);
             });
-            if let Ok(Ok(true)) = tokio::time::timeout(READ_INDEX_TIMEOUT, confirmed).await {
+            let timeout = self.consensus.round_trip().extend(READ_INDEX_TIMEOUT, 3);
+            if let Ok(Ok(true)) = tokio::time::timeout(timeout, confirmed).await {
                 return Ok(());
             }
         }

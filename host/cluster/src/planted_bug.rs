@@ -5,6 +5,14 @@
 pub enum PlantedBug {
     /// The refusal of a retry is returned although an earlier attempt may be recorded.
     RefusedRetryIsFinal,
+    /// A leader gives replicas its commit index for their staleness, without a quorum's confirmation.
+    UnconfirmedLeaderIsTrusted,
+    /// A local read doesn't wait for the sequence number that its caller has written.
+    MinSequenceIgnored,
+    /// A standby commits each partition as far as it happens to be, without a consistent cut.
+    StandbyIgnoresCuts,
+    /// A switchover promotes the standby without the ends of the sealed logs.
+    SwitchoverSkipsLastCut,
 }
 
 impl PlantedBug {

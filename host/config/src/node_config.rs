@@ -7,7 +7,7 @@ use crate::{
     sections::{
         AdminSection, ChaosSection, ClusterSection, CollectionsSection, EgressSection,
         EntitiesSection, GuestsSection, IngressSection, JournalSection, LogSection, MemorySection,
-        MonitoringSection, NodeSection, RequestsSection,
+        MonitoringSection, NodeSection, RequestsSection, StandbySection,
     },
     settings::Settings,
 };
@@ -21,6 +21,7 @@ pub struct NodeConfig {
     pub admin: AdminSection,
     pub monitoring: MonitoringSection,
     pub cluster: ClusterSection,
+    pub standby: StandbySection,
     pub requests: RequestsSection,
     pub guests: GuestsSection,
     pub entities: EntitiesSection,
@@ -41,6 +42,7 @@ impl NodeConfig {
             admin: settings.section(),
             monitoring: settings.section(),
             cluster: settings.section(),
+            standby: settings.section(),
             requests: settings.section(),
             guests: settings.section(),
             entities: settings.section(),

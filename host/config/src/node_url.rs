@@ -56,6 +56,23 @@ impl NodeUrl {
     }
 }
 
+/// Several URLs, separated by commas.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd)]
+pub struct NodeUrls(pub Vec<NodeUrl>);
+
+impl SettingValue for NodeUrls {
+    const TOML_TYPE: TomlType = TomlType::String;
+
+    fn parse(text: &str) -> Result<Self, InvalidValue> {
+        let urls = text.split(',').map(str::trim).filter(|url| !url.is_empty());
+        urls.map(<NodeUrl as SettingValue>::parse).collect::<Result<_, _>>().map(Self)
+    }
+
+    fn to_text(&self) -> String {
+        self.0.iter().map(NodeUrl::to_text).collect::<Vec<_>>().join(",")
+    }
+}
+
 impl From<SocketAddr> for NodeUrl {
     fn from(address: SocketAddr) -> Self {
         Self { has_tls: false, authority: address.to_string(), prefix: String::new() }

@@ -3,9 +3,10 @@
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use stead_auth::Secret;
+use stead_model::Region;
 
 use crate::{
-    ByteSize, NodeUrl,
+    ByteSize, NodeUrl, NodeUrls, RoundTrips,
     definition::section,
     value::{Bootstrap, Handover, LogFilter, LogFormat, Seeds, Token},
 };
@@ -147,7 +148,16 @@ section! {
         /// Keeps the cluster's format level from rising above this, so that an upgrade can be rolled back. It
         /// applies to a single node, too. 0 means the highest level that the program supports.
         format_level_max: u16 = "0";
-        /// The failure zone of this node. Replicas are spread over zones.
+        /// The data centre of this node. No region gets a majority of a partition's voters, unless there
+        /// are too few regions.
+        region: Option<Region> = "";
+        /// The longest round trip between two nodes. Time-outs and the number of batches in flight follow
+        /// from it. 0 is for nodes in one data centre. Give all nodes the same value.
+        round_trip: Duration = "0s", Duration::ZERO => SECOND;
+        /// How long all nodes of a region may be unreachable before their replicas are replaced.
+        region_grace: Duration = "1h", Duration::from_millis(100) => 30 * DAY;
+        /// The failure zone of this node. Replicas are spread over zones. In a single region, no zone gets a
+        /// majority of a partition's voters, unless there are too few zones.
         zone: String = "";
         /// The machine that runs this node. No machine gets a majority of a partition's replicas, unless
         /// there are too few machines.
@@ -163,6 +173,23 @@ section! {
         transfer_rate: ByteSize = "128MiB", ByteSize::kib(64) => ByteSize::gib(64);
         /// Maximum number of partition snapshots that the node sends at the same time.
         transfers_max: u32 = "4", 1 => 256;
+    }
+}
+
+section! {
+    /// The other cluster of a pair, in which a standby follows a primary.
+    StandbySection in "standby" {
+        /// Whether a new cluster begins as the standby of `peer`. Afterwards the data directories have the
+        /// role, and only `stead standby` changes it.
+        follow: bool = "false";
+        /// The URLs of the other cluster's admin API, separated by commas. A standby needs them to follow.
+        /// A primary needs them for a switchover, and to learn at its start that it was replaced.
+        peer: NodeUrls = "";
+        /// A token for the other cluster's admin API: see `stead token`.
+        token: Option<Token> = "";
+        /// The URL at which callers reach this cluster. While this cluster is the primary, the other one
+        /// redirects callers there.
+        ingress_url: Option<NodeUrl> = "";
     }
 }
 
@@ -322,6 +349,11 @@ section! {
         /// Whether the admin API may cut this node off from other nodes. For tests only:
         /// `stead up` enables it.
         enabled: bool = "false";
+        /// Delays the traffic between nodes of different regions on one machine: `80ms` for all pairs of
+        /// regions, or a list as in `30ms,eu:us=80ms,eu:asia=150ms`. Give all nodes the same value.
+        round_trips: RoundTrips = "";
+        /// The most by which a delayed round trip is longer or shorter.
+        jitter: Duration = "0s", Duration::ZERO => SECOND;
     }
 }
 

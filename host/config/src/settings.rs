@@ -7,6 +7,7 @@ use crate::{
         AdminSection, BackupSection, ChaosSection, ClientSection, ClusterSection,
         CollectionsSection, EgressSection, EntitiesSection, GuestsSection, IngressSection,
         JournalSection, LogSection, MemorySection, MonitoringSection, NodeSection, RequestsSection,
+        StandbySection,
     },
     source::Source,
 };
@@ -15,10 +16,11 @@ use crate::{
 pub type SectionInfo = (&'static str, &'static [&'static str], &'static [Definition]);
 
 /// All sections, in the order in which they are printed.
-pub const SECTIONS: [SectionInfo; 16] = [
+pub const SECTIONS: [SectionInfo; 17] = [
     info::<NodeSection>(),
     info::<IngressSection>(),
     info::<ClusterSection>(),
+    info::<StandbySection>(),
     info::<AdminSection>(),
     info::<MonitoringSection>(),
     info::<RequestsSection>(),

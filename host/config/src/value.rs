@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use stead_auth::Secret;
 use stead_bootstrap::Seed;
+use stead_model::Region;
 
 use crate::{ByteSize, InvalidValue, duration};
 
@@ -188,6 +189,18 @@ impl SettingValue for Secret {
 
     fn to_text(&self) -> String {
         self.expose()
+    }
+}
+
+impl SettingValue for Region {
+    const TOML_TYPE: TomlType = TomlType::String;
+
+    fn parse(text: &str) -> Result<Self, InvalidValue> {
+        text.parse::<Self>().map_err(|error| error.to_string().into())
+    }
+
+    fn to_text(&self) -> String {
+        self.to_string()
     }
 }
 

@@ -17,8 +17,10 @@ mod raft_transport;
 
 mod node_context;
 mod raft_groups;
+mod replica_start;
 mod schedule;
 mod startup;
+mod suspended_purge;
 mod task;
 
 mod commit_broadcast;
@@ -50,12 +52,13 @@ mod messages;
 mod planted_bug;
 mod raft;
 
-pub use consensus::Consensus;
+pub use consensus::{Consensus, SuspendedLog};
 #[cfg(feature = "simulation")]
 pub use consensus::{DeferredProposal, ProposalHook, SimulationOptions};
 pub use error::{ConsensusError, MembershipError, ProposalError, QuorumRecoveryError};
 pub use events::ConsensusEvents;
 pub use group_status::GroupStatus;
+pub use log_retention::LogReader;
 pub use membership_change::MembershipChange;
 #[cfg(feature = "simulation")]
 pub use planted_bug::PlantedBug;

@@ -6,10 +6,11 @@
 //! follower only knows which nodes are alive, and may become leader itself. So a follower purges
 //! entries only after all nodes were alive for a while. The log's size and age are limited.
 //!
-//! An incremental backup continues from the log, too, within the same limits.
+//! An incremental backup and a standby continue from the log, too, within the same limits.
 
 use std::{collections::BTreeMap, time::Duration};
 
+use parking_lot::Mutex;
 use stead_journal::JournalOptions;
 use stead_model::{LogIndex, PartitionId};
 use tokio::time::Instant;
@@ -35,22 +36,36 @@ impl LogRetentionLimits {
     }
 }
 
-/// Where the next backup continues.
-pub(crate) struct BackupPositions {
-    /// A partition that is missing here needs its whole log.
-    pub(crate) copied: BTreeMap<PartitionId, LogIndex>,
-    pub(crate) reported_at: Instant,
+/// A reader of the logs that is not a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LogReader {
+    /// The next incremental backup.
+    Backup,
+    /// The nodes of a standby.
+    Standby,
 }
 
-impl BackupPositions {
-    /// The last index that the backup has copied. `None` if the last backup was too long ago.
+/// The last index that a reader has copied. A partition that is missing here needs its whole log.
+pub(crate) type CopiedIndexes = BTreeMap<PartitionId, LogIndex>;
+
+/// Where each reader continues, and when it said so.
+#[derive(Default)]
+pub(crate) struct LogReaders(Mutex<BTreeMap<LogReader, (CopiedIndexes, Instant)>>);
+
+impl LogReaders {
+    pub(crate) fn record(&self, reader: LogReader, copied: CopiedIndexes) {
+        self.0.lock().insert(reader, (copied, Instant::now()));
+    }
+
+    /// The last index that all readers have copied. `None` if their last reports were too long ago.
     pub(crate) fn purge_limit(
         &self,
         partition: PartitionId,
         age_max: Duration,
     ) -> Option<LogIndex> {
-        (self.reported_at.elapsed() < age_max)
-            .then(|| self.copied.get(&partition).copied().unwrap_or_default())
+        let readers = self.0.lock();
+        let recent = readers.values().filter(|(_, reported_at)| reported_at.elapsed() < age_max);
+        recent.map(|(copied, _)| copied.get(&partition).copied().unwrap_or_default()).min()
     }
 }
 

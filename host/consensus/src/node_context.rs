@@ -1,17 +1,17 @@
 //! State that the API and all groups of a node share.
 
 use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+    Arc, OnceLock,
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use stead_journal::Journal;
-use stead_model::{NodeId, PartitionId};
-use tokio::sync::{mpsc, watch};
+use stead_model::{NodeId, PartitionId, RoundTrip};
+use tokio::sync::mpsc;
 
 use crate::{
     Proposal, ProposalError, RaftTransport, disk_stall::DiskStall, events::EventPublisher,
-    liveness::Liveness, log_retention::BackupPositions, replica_health::ReplicaHealth,
+    liveness::Liveness, log_retention::LogReaders, replica_health::ReplicaHealth,
     snapshot::throttle::SnapshotThrottle, task::Task,
 };
 
@@ -25,14 +25,24 @@ pub(crate) struct NodeContext {
     pub(crate) liveness: Liveness,
     pub(crate) health: ReplicaHealth,
     pub(crate) disk_stall: DiskStall,
-    pub(crate) backup: watch::Sender<Option<BackupPositions>>,
+    pub(crate) log_readers: LogReaders,
     pub(crate) snapshot_throttle: SnapshotThrottle,
     /// Submits tasks to the consensus thread.
     pub(crate) tasks: mpsc::UnboundedSender<Task>,
     pub(crate) has_stopped_campaigning: AtomicBool,
+    /// Whether the groups are stopped, so that others may write the logs.
+    pub(crate) is_suspended: AtomicBool,
+    /// A replica starts no election while its log ends in an earlier term.
+    pub(crate) campaign_term_min: AtomicU64,
+    pub(crate) round_trip: OnceLock<RoundTrip>,
 }
 
 impl NodeContext {
+    /// The longest round trip between two nodes.
+    pub(crate) fn round_trip(&self) -> RoundTrip {
+        self.round_trip.get().copied().unwrap_or_default()
+    }
+
     /// Submits a proposal to the consensus thread.
     pub(crate) fn propose(&self, proposal: Proposal) {
         if let Err(rejected) = self.tasks.send(Task::Propose(proposal))
@@ -49,6 +59,13 @@ impl NodeContext {
 
     /// Whether this node's replica of a partition may start elections.
     pub(crate) fn may_campaign(&self, partition: PartitionId) -> bool {
-        !self.has_stopped_campaigning.load(Ordering::Acquire) && self.may_lead(partition)
+        let term_min = self.campaign_term_min.load(Ordering::Acquire);
+        !self.has_stopped_campaigning.load(Ordering::Acquire)
+            && self.may_lead(partition)
+            && (term_min == 0 || self.journal.log(partition).state().last.term.get() >= term_min)
+    }
+
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.is_suspended.load(Ordering::Acquire)
     }
 }

@@ -2,19 +2,19 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use openraft::ServerState;
-use stead_model::{NodeId, PartitionId, Term};
+use stead_model::{NodeId, PartitionCount, PartitionId, Term};
 use tokio::{
     sync::{mpsc, oneshot},
     time::{Instant, MissedTickBehavior},
 };
 
 use crate::{
-    GroupStatus, MembershipError, Proposal, ProposalError, QuorumRecoveryError,
+    ConsensusError, GroupStatus, MembershipError, Proposal, ProposalError, QuorumRecoveryError,
     group_check::check_group,
     heartbeat::send_heartbeats,
     leadership_transfer,
@@ -27,8 +27,10 @@ use crate::{
     quorum_recovery::force_single_voter,
     read_index::read_index,
     replica::Replica,
+    replica_start::start_replicas,
     request_handler::handle_request,
     schedule::Schedule,
+    suspended_purge::SuspendedPurge,
     task::{Respond, Task},
 };
 
@@ -39,6 +41,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 /// All Raft groups that have a replica on this node.
 pub(crate) struct RaftGroups {
     pub(crate) context: Arc<NodeContext>,
+    pub(crate) count: PartitionCount,
+    pub(crate) planted_bug: Option<PlantedBug>,
+    /// Empty while the groups are suspended.
     pub(crate) replicas: BTreeMap<PartitionId, Arc<Replica>>,
     /// The partitions whose replica was not started because its storage has failed, with their
     /// status from the journal.
@@ -49,7 +54,7 @@ pub(crate) struct RaftGroups {
 impl RaftGroups {
     /// Runs until `stop` is signalled, then stops all groups.
     pub(crate) async fn run(
-        self,
+        mut self,
         mut tasks: mpsc::UnboundedReceiver<Task>,
         mut stop: oneshot::Receiver<()>,
     ) {
@@ -60,6 +65,7 @@ impl RaftGroups {
         let mut delayed = VecDeque::new();
         let mut retry = tokio::time::interval(RETRY_INTERVAL);
         retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut suspended_purge = SuspendedPurge::default();
         loop {
             tokio::select! {
                 Some(task) = tasks.recv() => {
@@ -71,7 +77,10 @@ impl RaftGroups {
                 () = schedule.next_check(), if self.context.transport.is_some() => {
                     self.check_groups(&mut schedule).await;
                 }
-                _ = purge.tick() => purge_logs(&self.replicas, self.log_retention).await,
+                _ = purge.tick() => match self.context.is_suspended() {
+                    true => suspended_purge.purge(&self.context, self.count, self.log_retention),
+                    false => purge_logs(&self.replicas, self.log_retention).await,
+                },
                 _ = &mut stop => break,
             }
         }
@@ -79,6 +88,28 @@ impl RaftGroups {
             // Fails if the group has stopped already.
             let _ = tokio::time::timeout(STOP_TIMEOUT, replica.raft.shutdown()).await;
         }
+    }
+
+    /// Stops all groups. Afterwards none of them writes to the journal.
+    async fn suspend(&mut self) {
+        for replica in std::mem::take(&mut self.replicas).into_values() {
+            let _installation = replica.snapshot_receiver.block_installation().await;
+            // Fails if the group has stopped already.
+            let _ = replica.raft.shutdown().await;
+            replica.release_proposals().await;
+        }
+        self.not_started.clear();
+        self.context.is_suspended.store(true, Ordering::Release);
+    }
+
+    async fn resume(&mut self, schedule: &mut Schedule) -> Result<(), ConsensusError> {
+        if self.context.is_suspended() {
+            (self.replicas, self.not_started) =
+                start_replicas(&self.context, self.count, self.planted_bug).await?;
+            *schedule = Schedule::new(self.replicas.keys().copied());
+            self.context.is_suspended.store(false, Ordering::Release);
+        }
+        Ok(())
     }
 
     async fn check_groups(&self, schedule: &mut Schedule) {
@@ -120,7 +151,7 @@ impl RaftGroups {
     /// Runs a task. Proposals are delayed while too much waits for the log's disk: followers may
     /// commit entries faster than this node can write them.
     async fn run_task(
-        &self,
+        &mut self,
         task: Task,
         schedule: &mut Schedule,
         delayed: &mut VecDeque<Proposal>,
@@ -180,6 +211,13 @@ impl RaftGroups {
                 tokio::spawn(async move {
                     let _ = respond.send(force_single_voter(&replica, lost, above).await);
                 });
+            }
+            Task::Suspend(respond) => {
+                self.suspend().await;
+                let _ = respond.send(());
+            }
+            Task::Resume(respond) => {
+                let _ = respond.send(self.resume(schedule).await);
             }
             Task::GetStatus(partition, respond) => {
                 let _ = respond.send(self.status(partition));

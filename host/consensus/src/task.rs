@@ -6,7 +6,9 @@ use bytes::Bytes;
 use stead_model::{EntryId, LogIndex, NodeId, PartitionId, Term};
 use tokio::sync::oneshot;
 
-use crate::{GroupStatus, MembershipChange, MembershipError, Proposal, QuorumRecoveryError};
+use crate::{
+    ConsensusError, GroupStatus, MembershipChange, MembershipError, Proposal, QuorumRecoveryError,
+};
 
 /// Sends the response to a message.
 pub(crate) type Respond = Box<dyn FnOnce(Vec<u8>) + Send>;
@@ -44,6 +46,10 @@ pub(crate) enum Task {
         above: Term,
         respond: oneshot::Sender<Result<EntryId, QuorumRecoveryError>>,
     },
+    /// Stops all groups.
+    Suspend(oneshot::Sender<()>),
+    /// Starts all groups again.
+    Resume(oneshot::Sender<Result<(), ConsensusError>>),
     GetStatus(PartitionId, oneshot::Sender<GroupStatus>),
     GetAllStatuses(oneshot::Sender<Vec<GroupStatus>>),
 }

@@ -1,26 +1,33 @@
-//! Pauses the delivery of messages and timers on this node, while a backup determines its cut.
+//! Pauses the delivery of messages and timers on this node, while a cut is determined for a backup or a standby.
 
 use std::{ops::Range, time::Duration};
 
 use parking_lot::Mutex;
+use stead_model::RoundTrip;
 use tokio::time::Instant;
 
 /// A pause ends by itself, because the node that requested it may fail.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The id and the time of the latest pause.
+/// The id and the time of the latest pause, and the cluster's longest round trip.
 #[derive(Default)]
-pub struct DeliveryPause(Mutex<Option<(u64, Range<Instant>)>>);
+pub struct DeliveryPause(Mutex<Option<(u64, Range<Instant>)>>, RoundTrip);
 
 impl DeliveryPause {
+    /// No pause yet. One may last longer in a cluster with this round trip.
+    #[must_use]
+    pub fn new(round_trip: RoundTrip) -> Self {
+        Self(Mutex::default(), round_trip)
+    }
+
     /// Returns whether a pause begins. After a pause, deliveries run for at least as long, so backups can't stop them.
     pub fn begin(&self, id: u64) -> bool {
         let (mut latest, now) = (self.0.lock(), Instant::now());
         let is_allowed =
             latest.as_ref().is_none_or(|(_, time)| now >= time.end + (time.end - time.start));
         if is_allowed {
-            *latest = Some((id, now..now + PAUSE_MAX));
+            *latest = Some((id, now..now + self.1.extend(PAUSE_MAX, 4)));
         }
         is_allowed
     }

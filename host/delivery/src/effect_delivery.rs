@@ -19,7 +19,7 @@ use stead_node::{
 };
 use tokio::{sync::mpsc, task::JoinSet};
 
-use crate::{DeliveryPause, EventLeases, MessageRouter};
+use crate::{DeliveryGate, DeliveryPause, EventLeases, MessageRouter};
 
 /// The encoded result of a request, or why there is none.
 type SentResult = Result<Vec<u8>, SendError>;
@@ -30,6 +30,7 @@ pub struct EffectDelivery<R> {
     router: R,
     catalog: Arc<dyn TypeCatalog>,
     egress: Egress,
+    gate: Arc<DeliveryGate>,
     pause: Arc<DeliveryPause>,
     leases: Arc<EventLeases>,
     collections: Arc<OnceLock<Arc<Collections>>>,
@@ -41,11 +42,12 @@ impl<R: MessageRouter> EffectDelivery<R> {
         router: R,
         catalog: Arc<dyn TypeCatalog>,
         egress: Egress,
+        gate: Arc<DeliveryGate>,
         pause: Arc<DeliveryPause>,
         leases: Arc<EventLeases>,
         collections: Arc<OnceLock<Arc<Collections>>>,
     ) -> Self {
-        Self { router, catalog, egress, pause, leases, collections }
+        Self { router, catalog, egress, gate, pause, leases, collections }
     }
 
     /// Sends each request, and gives the result to the sender's partition. The partitions limit how
@@ -79,8 +81,11 @@ impl<R: MessageRouter> EffectDelivery<R> {
     }
 
     /// Returns the result and its [position](SendResult::position). `None` if another delivery of the same effect will
-    /// have the result.
+    /// have the result, here or in another cluster.
     async fn send(&self, delivery: &Delivery) -> Option<(usize, SentResult)> {
+        if !self.gate.pass(!matches!(delivery, Delivery::Service(_))).await {
+            return None;
+        }
         Some(match delivery {
             Delivery::Command(command) => {
                 (0, self.pause.run_unpaused(std::pin::pin!(self.send_command(command))).await)
@@ -98,7 +103,9 @@ impl<R: MessageRouter> EffectDelivery<R> {
             return Some(Err(error));
         }
         let result = match &delivery.request {
-            OutgoingRequest::Http(request) => self.send_http(delivery, request).await,
+            OutgoingRequest::Http(request) => {
+                self.gate.count(self.send_http(delivery, request)).await
+            }
             OutgoingRequest::GroupEvent(event) => self.leases.offer(delivery.id, event).await?,
             // Boxed, because the tasks of all other deliveries would be as large as this future.
             OutgoingRequest::Collection(update) => {

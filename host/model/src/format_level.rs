@@ -22,8 +22,11 @@ impl FormatLevel {
     pub const DELETIONS: Self = Self(5);
     /// Nodes replicate collections. The metadata has their manifests and their roster, and the log has their effects.
     pub const COLLECTIONS: Self = Self(6);
+    /// The metadata has the regions of nodes and those preferred for leaders. Nodes serve local reads, send snapshots
+    /// on a leader's behalf, and serve a standby or follow a primary.
+    pub const REGIONS: Self = Self(7);
     /// The highest level that this program supports.
-    pub const LATEST: Self = Self::COLLECTIONS;
+    pub const LATEST: Self = Self::REGIONS;
 }
 
 impl Default for FormatLevel {

@@ -27,6 +27,7 @@ mod format_level;
 mod identity;
 mod ids;
 mod limits;
+mod link_delays;
 mod manifest;
 mod media_type;
 mod origin;
@@ -34,6 +35,7 @@ mod outcome;
 mod outgoing_request;
 mod partitioning;
 mod random;
+mod region;
 mod request;
 mod request_id;
 mod subscription;
@@ -72,6 +74,7 @@ pub use ids::{
     ComponentHash, EntryId, LogIndex, PartitionId, SequenceNumber, Term, TimestampMs, TypeVersion,
 };
 pub use limits::{GuestLimits, RequestLimits};
+pub use link_delays::{LinkDelay, LinkDelays};
 pub use manifest::{
     Isolation, Manifest, ManifestError, Method, ROUTES_MAX, Retention, Route, SnapshotPolicy,
 };
@@ -81,6 +84,7 @@ pub use outcome::{Event, Lifecycle, Outcome, Rejection};
 pub use outgoing_request::{Outgoing, Receiver, RetryPolicy, SendPolicy};
 pub use partitioning::{PartitionCount, PartitionCountError};
 pub use random::Random;
+pub use region::{Region, RegionError, RoundTrip};
 pub use request::{Command, EntityRequest, Query};
 pub use request_id::{RequestDigest, RequestId, RequestIdError};
 pub use subscription::{

@@ -12,6 +12,7 @@ mod memory_limit;
 mod open_files_limit;
 mod options;
 mod parent_death;
+mod peer_link;
 mod restore;
 mod shutdown;
 pub mod worker_process;
@@ -147,7 +148,7 @@ pub async fn run_until(
         tokio::spawn(serve_monitoring(listener, service, stop_serving.requested().boxed()))
     }));
     let runtime = tokio::runtime::Handle::current();
-    let services = options::services(&config, &memory);
+    let services = options::services(&config, &memory)?;
     let open = move || Cluster::open(node_options, services, cluster_options, &runtime);
     let (cluster, threads) = tokio::task::spawn_blocking(open)
         .await

@@ -8,11 +8,12 @@ use std::{
 
 use stead_cluster::{
     AdvertisedAddresses, ClusterOptions, CollectionOptions, EgressOptions, HandoverMode,
-    PlacementSettings, Replicas, ServiceOptions, SnapshotTransferLimits, ViewOptions,
+    PlacementSettings, Replicas, ServiceOptions, SnapshotTransferLimits, StandbyOptions,
+    ViewOptions,
 };
-use stead_config::{Bootstrap, ByteSize, Handover, NodeConfig, duration};
+use stead_config::{Bootstrap, ByteSize, Handover, NodeConfig, RoundTrips, duration};
 use stead_ingress::{AdminOptions, BodyLimits, ConnectionLimits, IngressOptions};
-use stead_model::{FormatLevel, NodeId};
+use stead_model::{FormatLevel, LinkDelays, NodeId, RoundTrip};
 use stead_node::{
     Compiler, EngineConfig, JournalOptions, LoadLimits, NodeOptions, RealDisk, SandboxOptions,
 };
@@ -21,7 +22,7 @@ use stead_terminal::{CliError, describe_busy_port};
 
 use crate::{
     address_family::bind_with_fallback, memory_budget::MemoryBudget,
-    open_files_limit::ServerSockets, worker_process,
+    open_files_limit::ServerSockets, peer_link, worker_process,
 };
 
 /// Options of the ingress.
@@ -89,7 +90,7 @@ pub fn node(config: &NodeConfig, memory: &MemoryBudget) -> Result<NodeOptions, C
 }
 
 /// Options of what the node serves.
-pub fn services(config: &NodeConfig, memory: &MemoryBudget) -> ServiceOptions {
+pub fn services(config: &NodeConfig, memory: &MemoryBudget) -> Result<ServiceOptions, CliError> {
     let collections = CollectionOptions {
         bytes_max: size(memory.collections),
         key_retention: config.collections.key_retention,
@@ -98,7 +99,22 @@ pub fn services(config: &NodeConfig, memory: &MemoryBudget) -> ServiceOptions {
         ..CollectionOptions::default()
     };
     let (egress, views) = (egress(config), views(memory));
-    ServiceOptions { egress, views, collections, level_max: level_max(config) }
+    let (standby, level_max) = (standby(config)?, level_max(config));
+    Ok(ServiceOptions { egress, views, collections, standby, level_max })
+}
+
+/// How the node reaches the other cluster of its pair.
+fn standby(config: &NodeConfig) -> Result<StandbyOptions, CliError> {
+    let section = &config.standby;
+    if section.follow && (!config.cluster.enabled || section.peer.0.is_empty()) {
+        return Err(CliError::usage("standby.follow needs cluster.enabled=true and standby.peer")
+            .hint("a standby is a cluster, also if it has only one node"));
+    }
+    Ok(StandbyOptions {
+        link: peer_link::new(section)?,
+        ingress_url: section.ingress_url.as_ref().map(ToString::to_string),
+        follows: section.follow,
+    })
 }
 
 /// Options of the views.
@@ -173,6 +189,8 @@ pub fn cluster(
         expected_nodes: section.expected_nodes,
         may_create: section.bootstrap == Bootstrap::Create,
         bootstrap_grace: section.bootstrap_grace,
+        region: section.region.clone(),
+        round_trip: RoundTrip(section.round_trip),
         zone: section.zone.clone(),
         machine: machine(&section.machine)?,
         handover: stead_cluster::HandoverOptions {
@@ -187,6 +205,7 @@ pub fn cluster(
         placement: PlacementSettings {
             replicas,
             grace_ms: duration::as_ms(section.grace),
+            region_grace_ms: duration::as_ms(section.region_grace),
             ..PlacementSettings::default()
         },
         snapshot_transfers: SnapshotTransferLimits {
@@ -194,7 +213,21 @@ pub fn cluster(
             concurrent_max: count(section.transfers_max),
         },
         has_fault_injection: config.chaos.enabled,
+        link_delays: link_delays(config)?,
     }))
+}
+
+/// The delays of `chaos.round-trips`, if it is set.
+fn link_delays(config: &NodeConfig) -> Result<Option<LinkDelays>, CliError> {
+    let chaos = &config.chaos;
+    match &config.cluster.region {
+        _ if chaos.round_trips == RoundTrips::default() => Ok(None),
+        Some(region) if chaos.enabled => {
+            Ok(Some(chaos.round_trips.delays(region.clone(), chaos.jitter)))
+        }
+        _ => Err(CliError::usage("chaos.round-trips needs chaos.enabled=true and cluster.region")
+            .hint("it delays traffic for tests; the round trip of a real network is cluster.round-trip")),
+    }
 }
 
 /// The highest format level that the program and the settings allow.
@@ -290,6 +323,7 @@ fn engine(config: &NodeConfig, memory: &MemoryBudget) -> EngineConfig {
     // Entities are not spread evenly, so each partition may have an eighth more than its share.
     let active_max = active_max.div_ceil(partitions);
     EngineConfig {
+        round_trip: stead_model::RoundTrip(config.cluster.round_trip),
         mailbox_max: count(config.entities.mailbox_max),
         queued_max: count(config.entities.partition_mailbox_max),
         active_max: usize::try_from(active_max + active_max / 8).unwrap_or(usize::MAX),

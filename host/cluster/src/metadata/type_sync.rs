@@ -288,6 +288,12 @@ impl TypeSync {
     /// that was committed when it became one.
     async fn has_caught_up(&self, had_caught_up: bool) -> bool {
         let (partition, node) = (self.count.metadata(), self.consensus.node_id());
+        if self.consensus.is_suspended() {
+            // The node of a standby is no member, and has the metadata all the same.
+            let log = self.consensus.journal().log(partition);
+            let committed = log.state().committed;
+            return had_caught_up || committed > LogIndex(0) && log.applied().index >= committed;
+        }
         let group = self.consensus.group_status(partition).await;
         let is_member = group.voters.contains(&node) || group.learners.contains(&node);
         let target = group.committed.max(group.membership_index);
@@ -324,6 +330,22 @@ impl TypeSync {
             }
         }
         Err(DeployError::UnknownComponent(component))
+    }
+
+    /// Reads a component from this node, or else from another. `None` if no node has it.
+    ///
+    /// # Errors
+    /// If it can't be read or stored.
+    pub async fn read_component(
+        &self,
+        hash: ComponentHash,
+    ) -> Result<Option<Vec<u8>>, DeployError> {
+        match self.ensure_component(hash, None).await {
+            Err(DeployError::UnknownComponent(_)) => return Ok(None),
+            ensured => ensured?,
+        }
+        let catalog = Arc::clone(&self.catalog);
+        run_blocking(move || catalog.component(hash)).await.map_err(DeployError::storage)?
     }
 
     /// Fetches a component in parts. `None` if the node doesn't have it.

@@ -26,18 +26,24 @@ pub mod force_single_voter;
 pub mod format_level;
 pub mod group_statuses;
 pub mod lease_events;
+pub mod local_query;
 pub mod node_counters;
 pub mod node_details;
 pub mod node_health;
+pub mod node_region;
 pub mod pipelined_messages;
 pub mod placement_step;
+pub mod prefer_regions;
 pub mod query;
+pub mod read_index;
 pub mod read_replica;
 pub mod reject_messages_of;
 pub mod remove_nodes;
 pub mod resolve_dead_letter;
 pub mod retain_log;
+pub mod retain_standby_log;
 pub mod snapshot;
+mod standby;
 pub mod store_component;
 pub mod subscription_problems;
 pub mod subscriptions;
@@ -61,7 +67,8 @@ use stead_views::Views;
 
 use crate::{
     entity_server::EntityServer,
-    membership::node_blocklist::NodeBlocklist,
+    local_reads::replica::LocalReplicas,
+    membership::{liveness::LivenessTable, node_blocklist::NodeBlocklist},
     metadata::{
         log::MetadataLog, node_decisions::NodeDecisionLog, type_changes::TypeChanges,
         type_sync::TypeSync, view_changes::ViewChanges,
@@ -70,14 +77,16 @@ use crate::{
     own_groups::OwnGroups,
     placement::{
         controller::PlacementController, drain::Drain, executor::StepExecutor,
-        prerequisites::LeaderPrerequisites,
+        prerequisites::LeaderPrerequisites, region_sync::RegionSync,
     },
-    rpc::server::RpcServer,
+    rpc::{client::RpcClient, server::RpcServer},
+    standby::{Standby, messages::StandbyRequest},
 };
 
 /// The parts of a node that serve requests.
 pub(crate) struct Handlers<G: ActorGuests> {
     pub entities: Arc<EntityServer<G>>,
+    pub local_replicas: Arc<LocalReplicas<G>>,
     pub groups: Arc<OwnGroups>,
     pub catalog: Arc<dyn TypeCatalog>,
     pub type_sync: Arc<TypeSync>,
@@ -95,11 +104,14 @@ pub(crate) struct Handlers<G: ActorGuests> {
     pub executor: Arc<StepExecutor>,
     pub controller: Arc<PlacementController>,
     pub drain: Arc<Drain>,
+    pub regions: Arc<RegionSync>,
+    pub own_region: Arc<(LivenessTable, RpcClient)>,
     pub removals: Arc<(MetadataLog, Arc<NodeDecisionLog>)>,
     pub removed: Arc<NodeBlocklist>,
     pub leases: Arc<EventLeases>,
     pub pause: Arc<DeliveryPause>,
     pub replicas: Arc<ReplicaReader>,
+    pub standby: Arc<Standby>,
 }
 
 /// Lists each request with the part that serves it.
@@ -166,4 +178,10 @@ requests! {
     discard_snapshot::DiscardSnapshot => entities,
     timer_failures::TimerFailures => entities,
     collections::Collections => collections,
+    local_query::LocalQuery => local_replicas,
+    read_index::ReadIndex => local_replicas,
+    node_region::NodeRegion => own_region,
+    prefer_regions::PreferRegions => regions,
+    StandbyRequest => standby,
+    retain_standby_log::RetainStandbyLog => groups,
 }

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
+use stead_consensus::LogReader;
 use stead_model::{LogIndex, PartitionId};
 
 use crate::{
@@ -19,6 +20,6 @@ define_request!(RetainLog, tag 36, since BACKUP, reply 34 => ());
 
 impl Handler<RetainLog> for OwnGroups {
     async fn handle(self: Arc<Self>, request: RetainLog, _: Call) {
-        self.consensus.retain_log_for_backup(request.copied_through);
+        self.consensus.retain_log(LogReader::Backup, request.copied_through);
     }
 }

@@ -9,8 +9,9 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use stead_model::{FormatLevel, NodeId};
+use stead_model::{FormatLevel, NodeId, RoundTrip};
 use stead_telemetry::trace_state;
+use stead_transport::LinkReport;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -32,6 +33,11 @@ pub trait RpcTransport: Send + Sync + 'static {
         request: Bytes,
         deadline: Instant,
     ) -> BoxFuture<'static, Result<Bytes, RpcError>>;
+
+    /// The measured round trips and traffic. Empty if the transport measures nothing.
+    fn links(&self) -> LinkReport {
+        LinkReport::default()
+    }
 }
 
 /// Why a call has no response.
@@ -73,6 +79,7 @@ struct Inner {
     local: OnceLock<Weak<RpcServer>>,
     /// The cluster's level.
     level: OnceLock<watch::Receiver<FormatLevel>>,
+    round_trip: OnceLock<RoundTrip>,
 }
 
 impl RpcClient {
@@ -84,7 +91,22 @@ impl RpcClient {
     /// Creates the client of the node `own_id`.
     #[must_use]
     pub fn new(own_id: NodeId, transport: Arc<dyn RpcTransport>) -> Self {
-        Self(Arc::new(Inner { own_id, transport, local: OnceLock::new(), level: OnceLock::new() }))
+        let (local, level, round_trip) = Default::default();
+        Self(Arc::new(Inner { own_id, transport, local, level, round_trip }))
+    }
+
+    pub(crate) fn set_round_trip(&self, round_trip: RoundTrip) {
+        assert!(self.0.round_trip.set(round_trip).is_ok(), "the round trip is set once");
+    }
+
+    /// The longest round trip between two nodes.
+    pub(crate) fn round_trip(&self) -> RoundTrip {
+        self.0.round_trip.get().copied().unwrap_or_default()
+    }
+
+    /// The measured round trips to other nodes, and the traffic with each region.
+    pub(crate) fn links(&self) -> LinkReport {
+        self.0.transport.links()
     }
 
     /// Sets the server of calls to this node.
@@ -146,7 +168,9 @@ impl RpcClient {
             return Err(RpcError::NotExecuted(needs_level("the request", R::LEVEL)));
         }
         let left = deadline.saturating_duration_since(Instant::now());
-        let request = self.encode(&request, left.saturating_sub(RESPONSE_MARGIN));
+        // A near node still gets half of a deadline that is shorter than the longest round trip.
+        let margin = RESPONSE_MARGIN + self.round_trip().0.min(left / 2);
+        let request = self.encode(&request, left.saturating_sub(margin));
         match codec::decode_reply::<R>(&self.0.transport.call(to, request, deadline).await?) {
             Ok(reply) => reply.map_err(RpcError::NotExecuted),
             Err(error) => {

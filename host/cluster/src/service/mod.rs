@@ -6,6 +6,7 @@ mod cluster;
 mod collections;
 mod entities;
 mod feed;
+mod standby;
 mod status;
 mod subscriptions;
 mod types;

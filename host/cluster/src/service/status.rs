@@ -17,6 +17,7 @@ impl StatusService for Cluster {
         };
         problems.extend(self.0.core.type_sync.problem());
         problems.extend(self.0.collections.failure());
+        problems.extend(self.0.core.standby.problem());
         problems
             .extend(self.0.core.details.is_withdrawn().then(|| "the node is about to stop".into()));
         status.ready &= problems.is_empty();
@@ -34,10 +35,12 @@ impl StatusService for Cluster {
     fn cluster_status(&self) -> BoxFuture<'_, ClusterStatus> {
         Box::pin(async move {
             match self.member().ok().and_then(|member| member.state.cluster()) {
-                Some(cluster) => ClusterStatus {
-                    format_level: self.0.core.level.report().cluster.0,
-                    ..self.0.core.status.status(cluster).await
-                },
+                Some(cluster) => {
+                    let format_level = self.0.core.level.report().cluster.0;
+                    let status =
+                        ClusterStatus { format_level, ..self.0.core.status.status(cluster).await };
+                    if self.0.core.gate.is_following() { without_groups(status) } else { status }
+                }
                 None => ClusterStatus::default(),
             }
         })
@@ -48,6 +51,11 @@ impl StatusService for Cluster {
             let Some(member) = &self.0.member else { return false };
             if !member.initial_replication.is_pending() {
                 return false;
+            }
+            if self.0.core.gate.is_following() {
+                // The node has all partitions, or none.
+                return self.0.core.standby.cut().is_none()
+                    || member.initial_replication.finish().is_err();
             }
             if member.own_drain.is_marked() {
                 // Placement gives the node no replicas yet.
@@ -63,5 +71,16 @@ impl StatusService for Cluster {
             let hands_over = core.details.handover.mode == HandoverMode::Replicas;
             !member.initial_replication.finish_if_complete(&status, &views, hands_over)
         })
+    }
+}
+
+/// A standby has no Raft groups, so none of them lacks a leader or a replica.
+fn without_groups(status: ClusterStatus) -> ClusterStatus {
+    ClusterStatus {
+        partitions: Vec::new(),
+        under_replicated: 0,
+        leaderless: 0,
+        quorum_losses: Vec::new(),
+        ..status
     }
 }

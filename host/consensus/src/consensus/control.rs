@@ -2,14 +2,11 @@
 
 use std::{collections::BTreeMap, sync::atomic::Ordering};
 
-use stead_model::{EntryId, LogIndex, NodeId, PartitionId, Term};
+use stead_model::{EntryId, LogIndex, NodeId, PartitionId, Region, RoundTrip, Term};
 use tokio::sync::oneshot;
 
 use super::Consensus;
-use crate::{
-    MembershipChange, MembershipError, QuorumRecoveryError, log_retention::BackupPositions,
-    task::Task,
-};
+use crate::{LogReader, MembershipChange, MembershipError, QuorumRecoveryError, task::Task};
 
 impl Consensus {
     /// Sets a group's first members. Must be called on only one node.
@@ -43,8 +40,8 @@ impl Consensus {
     }
 
     /// Transfers a group's leadership to another voter, if this node leads the group. Proposals are
-    /// held meanwhile. If the other node doesn't win the election within about two seconds, this
-    /// node continues to lead; the caller may try again.
+    /// held meanwhile. If the other node doesn't win the election within about two seconds and eight
+    /// round trips, this node continues to lead; the caller may try again.
     pub fn transfer_leadership(&self, partition: PartitionId, to: NodeId) {
         self.submit(Task::TransferLeadership { partition, to });
     }
@@ -55,6 +52,23 @@ impl Consensus {
     /// entries.
     pub fn give_up_leadership(&self, partition: PartitionId) {
         self.submit(Task::GiveUpLeadership(partition));
+    }
+
+    /// Sets the longest round trip between two nodes, from which time-outs follow. Only the first call counts.
+    pub fn set_round_trip(&self, round_trip: RoundTrip) {
+        self.0.context.round_trip.get_or_init(|| round_trip);
+    }
+
+    /// The longest round trip between two nodes.
+    #[must_use]
+    pub fn round_trip(&self) -> RoundTrip {
+        self.0.context.round_trip()
+    }
+
+    /// Replaces the regions of all nodes. A replica then gets its snapshot from its own region if it can.
+    /// The cluster must have [`REGIONS`](stead_model::FormatLevel::REGIONS).
+    pub fn set_regions(&self, regions: BTreeMap<NodeId, Region>) {
+        self.0.context.liveness.set_regions(regions);
     }
 
     /// Stops this node's replicas from starting elections, from now on.
@@ -86,8 +100,7 @@ impl Consensus {
     }
 
     /// Retains each partition's log after an index, as for a lagging replica.
-    pub fn retain_log_for_backup(&self, copied: BTreeMap<PartitionId, LogIndex>) {
-        let positions = BackupPositions { copied, reported_at: tokio::time::Instant::now() };
-        self.0.context.backup.send_replace(Some(positions));
+    pub fn retain_log(&self, reader: LogReader, copied: BTreeMap<PartitionId, LogIndex>) {
+        self.0.context.log_readers.record(reader, copied);
     }
 }

@@ -4,6 +4,7 @@ mod control;
 #[cfg(feature = "simulation")]
 mod simulation;
 mod status;
+mod suspension;
 
 use std::{sync::Arc, thread::JoinHandle};
 
@@ -15,6 +16,7 @@ use tokio::sync::oneshot;
 
 #[cfg(feature = "simulation")]
 pub use self::simulation::{DeferredProposal, ProposalHook, SimulationOptions};
+pub use self::suspension::SuspendedLog;
 use crate::{
     ConsensusError, ConsensusEvents, Proposal,
     node_context::NodeContext,

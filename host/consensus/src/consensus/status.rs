@@ -7,7 +7,8 @@ use tokio::sync::{oneshot, watch};
 
 use super::Consensus;
 use crate::{
-    GroupStatus, SnapshotTransfer, SnapshotTransferLimits, SnapshotTransferTotals, task::Task,
+    GroupStatus, SnapshotTransfer, SnapshotTransferLimits, SnapshotTransferTotals,
+    raft::stored_format::decode_membership, task::Task,
 };
 
 impl Consensus {
@@ -29,6 +30,14 @@ impl Consensus {
         let (respond, response) = oneshot::channel();
         self.submit(Task::GetStatus(partition, respond));
         response.await.unwrap_or_default()
+    }
+
+    /// The voters and learners of a group, as of the entries in this node's store.
+    #[must_use]
+    pub fn applied_members(&self, partition: PartitionId) -> BTreeSet<NodeId> {
+        let stored = self.journal().log(partition).membership();
+        let membership = stored.and_then(|stored| decode_membership(&stored.members));
+        membership.iter().flat_map(|membership| membership.nodes()).map(|(node, _)| *node).collect()
     }
 
     /// The status of all groups, in the order of their partitions. Empty if the node is stopping.

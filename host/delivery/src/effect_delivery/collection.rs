@@ -57,7 +57,9 @@ fn result_of(error: CollectionError) -> Result<MessageResult, SendError> {
         CollectionError::UnknownCollection(_) | CollectionError::Memory(_) => {
             return Err(SendError::Receiver(message));
         }
-        CollectionError::Unavailable(_) | CollectionError::Unconfirmed(_) => {
+        CollectionError::Unavailable(_)
+        | CollectionError::Unconfirmed(_)
+        | CollectionError::NotPrimary { .. } => {
             return Err(SendError::Other(message));
         }
     };

@@ -238,8 +238,20 @@ impl PartitionLog {
         through: LogIndex,
         bytes_max: usize,
     ) -> Result<Vec<Arc<Entry>>, JournalError> {
-        let LogState { purged_through, committed, .. } = self.state();
-        let through = through.min(committed);
+        self.entries_after(after, through.min(self.state().committed), bytes_max)
+    }
+
+    /// Reads like [`Self::committed_entries`], also entries that aren't committed.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub fn entries_after(
+        &self,
+        after: EntryId,
+        through: LogIndex,
+        bytes_max: usize,
+    ) -> Result<Vec<Arc<Entry>>, JournalError> {
+        let purged_through = self.state().purged_through;
         let continues = (purged_through.index..through).contains(&after.index)
             && (after == purged_through || self.term_of(after.index)? == Some(after.term));
         match continues {
