@@ -17,6 +17,8 @@ from sources import ROOT
 from variant import Variant, files, read
 
 VARIANTS = ("deployment", "statefulset")
+# Overlays of a variant. Each has values for the chart in deploy/helm/examples.
+OVERLAYS = ("regions", "primary", "standby")
 # Fields in which the pods of the variants may differ.
 OWN_FIELDS = {"STEAD_CLUSTER_GRACE", "STEAD_CLUSTER_HANDOVER", "matchLabelKeys", "ephemeral-storage", "volumes"}
 
@@ -32,6 +34,11 @@ def check_rules(variant: Variant) -> list[str]:
     return found
 
 
+def check_schemas_and_rules(variant: Variant) -> list[str]:
+    found = [f"{variant.name}: {wrong}" for manifest in variant.manifests for wrong in schemas.wrong(manifest)]
+    return found or check_rules(variant)
+
+
 def without_own_fields(value):
     """A pod template without the fields in which the variants may differ."""
     if isinstance(value, dict):
@@ -44,7 +51,7 @@ def without_own_fields(value):
 
 def check_manifests(variants: list[Variant]):
     directory = ROOT / "deploy/kubernetes"
-    listed = {path for variant in VARIANTS for path in files(directory / variant)}
+    listed = {path for variant in VARIANTS + OVERLAYS for path in files(directory / variant)}
     existing = {path for path in directory.rglob("*.y*ml") if path.name != "kustomization.yaml"}
     for path in sorted(existing - listed):
         yield f"{path.relative_to(ROOT)} is in no kustomization"
@@ -61,34 +68,47 @@ def check_manifests(variants: list[Variant]):
 
 def check_chart(variants: list[Variant]) -> Iterator[str]:
     for variant in variants:
-        yield from chart.differences(variant)
+        yield from chart.differences(variant, {"variant": variant.name})
         for rendered in chart.examples(variant.name):
-            found = [f"{rendered.name}: {wrong}" for manifest in rendered.manifests for wrong in schemas.wrong(manifest)]
-            yield from found or check_rules(rendered)
+            yield from check_schemas_and_rules(rendered)
     yield from chart.values_without_effect()
     yield from chart.wrong_values_accepted()
 
 
-def plant_mistakes(variants: list[Variant]):
+def check_overlays(overlays: list[Variant]) -> Iterator[str]:
+    for overlay in overlays:
+        yield from check_schemas_and_rules(overlay)
+        (values,) = read(ROOT / f"deploy/helm/examples/{overlay.name}.yaml")
+        yield from chart.differences(overlay, values)
+
+
+def plant_mistakes(variants: list[Variant], planned: list):
     planted = 0
     for variant in variants:
-        for mistaken, manifest, words in mistakes.with_each(variant):
+        for mistaken, manifest, words in mistakes.with_each(variant, planned):
             planted += 1
             found = list(schemas.wrong(manifest))
             # The rules assume that the schemas are met.
             found = found or check_rules(mistaken)
             if not any(words in wrong for wrong in found):
                 yield f"a mistake was not found: {words!r} in {variant.name}; found: {found}"
-    if planted < len(mistakes.MISTAKES):
+    if planted < len(planned):
         yield "some mistakes could not be planted"
-    print(f"planted mistakes: {planted}")
+    print(f"planted mistakes in {' and '.join(variant.name for variant in variants)}: {planted}")
 
 
 def main() -> int:
     variants = [Variant.load(name) for name in VARIANTS]
-    wrong = [*check_manifests(variants), *check_chart(variants), *image.wrong(), *unit.wrong()]
+    regions, primary, _ = overlays = [Variant.load(name) for name in OVERLAYS]
+    wrong = [*check_manifests(variants), *check_chart(variants), *check_overlays(overlays), *image.wrong(), *unit.wrong()]
     # Mistakes are planted only into correct files.
-    wrong = wrong or [*plant_mistakes(variants), *image.mistakes_missed(), *unit.mistakes_missed()]
+    wrong = wrong or [
+        *plant_mistakes(variants, mistakes.MISTAKES),
+        *plant_mistakes([regions], mistakes.REGION_MISTAKES),
+        *plant_mistakes([primary], mistakes.STANDBY_MISTAKES),
+        *image.mistakes_missed(),
+        *unit.mistakes_missed(),
+    ]
     for sentence in wrong:
         print(f"error: {sentence}", file=sys.stderr)
     if not wrong:

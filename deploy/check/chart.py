@@ -32,6 +32,13 @@ CHANGES: list[tuple[Values, str]] = [
     ({"nodeSelector": {"disk": "ssd"}}, '"nodeSelector": {"disk": "ssd"}'),
     ({"tolerations": [{"key": "data", "operator": "Exists"}]}, '"key": "data"'),
     ({"priorityClassName": "high"}, '"priorityClassName": "high"'),
+    ({"regions": {"names": ["a", "b", "c", "d"], "roundTripMs": 90, "graceSeconds": 2592000}}, '"2592000s"'),
+]
+PAIR: Values = {"peer": "https://us:8081", "peerAddressRanges": ["10.1.0.0/16", "fd00::/8"]}
+# The same for the values that only the StatefulSet takes.
+PAIR_CHANGES: list[tuple[Values, str]] = [
+    ({"tlsSecretName": "certificate"}, '"secretName": "certificate"'),
+    ({"serviceAnnotations": {"scheme": "internal"}}, '"scheme": "internal"'),
 ]
 ALL_CHANGES: Values = {key: value for values, _ in CHANGES for key, value in values.items()}
 
@@ -43,6 +50,15 @@ WRONG_VALUES: list[tuple[Values, str]] = [
     ({"settings": {"log.format": "text"}}, "log.format"),
     ({"settings": {"STEAD_CLUSTER_HANDOVER": "leaderships"}}, "the chart sets this itself"),
     ({"settings": {"STEAD_CLUSTER_HANDOVER_TIMEOUT": "1h"}}, "the chart sets this itself"),
+    ({"settings": {"STEAD_STANDBY_TOKEN": "in a ConfigMap"}}, "the chart sets this itself"),
+    ({"regions": {"names": ["a", "b"], "roundTripMs": 9}}, "use a standby pair"),
+    ({"regions": {"names": ["a", "b", "c", "d"], "roundTripMs": 9}}, "needs a pod"),
+    ({"regions": {"names": ["a", "b", "c"]}}, "together"),
+    ({"regions": {"roundTripMs": 9}}, "together"),
+    ({"standby": {"follow": True}}, "needs standby.peer"),
+    ({"standby": PAIR}, "the variant statefulset"),
+    ({"variant": "statefulset", "standby": {"peer": "https://us:8081"}}, "peerAddressRanges"),
+    ({"variant": "statefulset", "standby": PAIR | {"peer": "http://us:8081"}}, "https"),
 ]
 
 
@@ -62,12 +78,13 @@ def render(release: str, values: Values) -> Variant:
 
 def examples(variant: str) -> list[Variant]:
     """The variant with the default values, and with all of them changed."""
-    return [render("stead", {"variant": variant}), render("shop", {"variant": variant, **ALL_CHANGES})]
+    pair = {"standby": PAIR} if variant == "statefulset" else {}
+    return [render("stead", {"variant": variant}), render("shop", {"variant": variant, **ALL_CHANGES, **pair})]
 
 
-def differences(kustomized: Variant) -> Iterator[str]:
-    """With the default values, the chart must equal the kustomization."""
-    wanted, found = _by_name(kustomized), _by_name(render("stead", {"variant": kustomized.name}))
+def differences(kustomized: Variant, values: Values) -> Iterator[str]:
+    """With these values, the chart must equal the kustomization."""
+    wanted, found = _by_name(kustomized), _by_name(render("stead", values))
     for path in _differing_paths(wanted, found, kustomized.name):
         yield f"the chart and the kustomization differ in {path}"
 
@@ -77,11 +94,17 @@ def values_without_effect() -> Iterator[str]:
     for variant in ("deployment", "statefulset"):
         text = json.dumps(render("shop", {"variant": variant, **ALL_CHANGES}).manifests)
         yield from (f"the chart's {variant} ignores {values}" for values, part in CHANGES if part not in text)
+    for values, part in PAIR_CHANGES:
+        if part not in json.dumps(render("shop", {"variant": "statefulset", "standby": PAIR | values}).manifests):
+            yield f"the chart's standby pair ignores {values}"
     if render("stead", {"networkPolicy": {"enabled": False}}).of("NetworkPolicy"):
         yield "the chart ignores networkPolicy.enabled"
     default = render("stead", {}).template
     if render("stead", {"settings": {"STEAD_LOG_FORMAT": "text"}}).template == default:
         yield "a changed setting of the chart causes no rollout"
+    # With `helm upgrade --reuse-values`, the values that an earlier chart lacked are absent.
+    if render("stead", {"regions": None, "standby": None}).template != default:
+        yield "the chart needs values that an earlier chart lacked"
     if render("stead", {"replicas": 5}).template != default:
         yield "scaling with the chart causes a rollout"
 

@@ -103,12 +103,29 @@ MISTAKES = [
     (None, "stead", change(*CONTAINER, "resources", "limits", "ephemeral-storage", to="1Gi"), "evicts pods with"),
     (None, "stead", change(*CONTAINER, "image", to="stead:latest"), "the image is"),
 ]
+REGION_MISTAKES = [
+    (None, "stead", without_variable("STEAD_CLUSTER_REGION"), "not the pod's region"),
+    (None, "stead", change(*POD, "topologySpreadConstraints", 2, to=None), "fewer than three regions"),
+    (None, "stead", change(*POD, "topologySpreadConstraints", 2, "minDomains", to=2), "fewer than three regions"),
+    ("ConfigMap", "stead", change("data", "STEAD_CLUSTER_ROUND_TRIP", to=None), "for one data centre"),
+    ("Service", "stead-us", change("spec", "selector", "topology.kubernetes.io/region", to="su"), "Services are for"),
+]
+STANDBY_MISTAKES = [
+    (None, "stead", without_variable("STEAD_STANDBY_TOKEN"), "STEAD_STANDBY_TOKEN doesn't come"),
+    (None, "stead", change(*CONTAINER, "volumeMounts", 1, to=None), "is in no mounted Secret"),
+    (None, "stead", change(*POD, "volumes", to=None), "is in no mounted Secret"),
+    ("ConfigMap", "stead", change("data", "STEAD_STANDBY_PEER", to="http://us:8081"), "needs https"),
+    ("ConfigMap", "stead", change("data", "STEAD_CLIENT_ADMIN", to=None), "needs https"),
+    ("NetworkPolicy", "stead", change("spec", "ingress", 3, to=None), "other addresses than the load balancer"),
+    ("Service", "stead-admin", change("spec", "loadBalancerSourceRanges", to=None), "everyone reaches the admin API"),
+    ("Service", "stead-admin", change("spec", "externalTrafficPolicy", to="Cluster"), "hides the source"),
+]
 
 
-def with_each(variant: Variant):
+def with_each(variant: Variant, mistakes: list):
     """The variant with each possible mistake, the wrong manifest, and a part of the expected
     error."""
-    for kind, name, make, words in MISTAKES:
+    for kind, name, make, words in mistakes:
         mistaken = Variant(variant.name, copy.deepcopy(variant.manifests))
         kinds = [kind] if kind else ["Deployment", "StatefulSet"]
         for manifest in mistaken.of(*kinds):

@@ -17,13 +17,16 @@ HANDOVER_SPARE_S = 8
 UNREADY_NOTICE_S_MAX = 5
 # A node with less memory can't compile the components of all languages.
 MEMORY_MIB_MIN = 1536
+# Kubernetes copies this label from a Node to its pods.
+REGION_LABEL = "topology.kubernetes.io/region"
 
 
 def selectors_match_the_pods(variant):
     labels = variant.template["metadata"]["labels"]
     selectors = [("the workload", variant.workload["spec"]["selector"]["matchLabels"])]
     for manifest in variant.of("Service"):
-        selectors.append((f"Service {manifest['metadata']['name']}", manifest["spec"]["selector"]))
+        selector = {key: value for key, value in manifest["spec"]["selector"].items() if key != REGION_LABEL}
+        selectors.append((f"Service {manifest['metadata']['name']}", selector))
     for manifest in variant.of("PodDisruptionBudget"):
         selectors.append(("the disruption budget", manifest["spec"]["selector"]["matchLabels"]))
     for manifest in variant.of("NetworkPolicy"):
@@ -41,7 +44,7 @@ def selectors_match_the_pods(variant):
 def settings_exist(variant):
     known = sources.settings()
     for name in variant.environment:
-        if name not in known:
+        if name not in known and name != "SSL_CERT_FILE":
             yield f"{name} is no setting of the node"
     references = [source["configMapRef"]["name"] for source in variant.container["envFrom"]]
     (config,) = variant.of("ConfigMap")
@@ -175,6 +178,50 @@ def each_machine_has_one_node(variant):
         yield "STEAD_CLUSTER_MACHINE is not the pod's machine"
 
 
+def pods_are_spread_over_their_regions(variant: Variant) -> Iterator[str]:
+    affinity = variant.pod.get("affinity", {}).get("nodeAffinity")
+    if not affinity:
+        return
+    (term,) = affinity["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
+    (regions,) = [set(match["values"]) for match in term["matchExpressions"] if match["key"] == REGION_LABEL]
+    if variant.environment.get("STEAD_CLUSTER_REGION") != {"fieldRef": {"fieldPath": f"metadata.labels['{REGION_LABEL}']"}}:
+        yield "STEAD_CLUSTER_REGION is not the pod's region"
+    wanted = {"topologyKey": REGION_LABEL, "maxSkew": 1, "minDomains": len(regions), "whenUnsatisfiable": "DoNotSchedule"}
+    if len(regions) < 3 or not any(wanted.items() <= spread.items() for spread in variant.pod["topologySpreadConstraints"]):
+        yield "pods may run in fewer than three regions"
+    if "STEAD_CLUSTER_ROUND_TRIP" not in variant.environment:
+        yield "without STEAD_CLUSTER_ROUND_TRIP, the time-outs are for one data centre"
+    served = {service["spec"]["selector"].get(REGION_LABEL) for service in variant.of("Service")} - {None}
+    if served != regions:
+        yield f"the Services are for the regions {sorted(served)}, and the pods run in {sorted(regions)}"
+
+
+def the_other_cluster_reaches_the_admin_api(variant: Variant) -> Iterator[str]:
+    environment = variant.environment
+    if "STEAD_STANDBY_PEER" not in environment:
+        return
+    if "secretKeyRef" not in environment.get("STEAD_STANDBY_TOKEN", {}):
+        yield "STEAD_STANDBY_TOKEN doesn't come from a Secret"
+    for name in ("STEAD_STANDBY_PEER", "STEAD_CLIENT_ADMIN"):
+        if not environment.get(name, "").startswith("https://"):
+            yield f"{name} needs https, because the admin API has TLS"
+    secrets = {volume["name"] for volume in variant.pod.get("volumes", []) if "secret" in volume}
+    directories = {mount["mountPath"] for mount in variant.container["volumeMounts"] if mount["name"] in secrets}
+    for name in ("STEAD_ADMIN_TLS_CERTIFICATE", "STEAD_ADMIN_TLS_KEY", "SSL_CERT_FILE"):
+        if environment[name].rpartition("/")[0] not in directories:
+            yield f"{name} is in no mounted Secret"
+    (service,) = [one["spec"] for one in variant.of("Service") if one["spec"]["ports"][0]["targetPort"] == "admin"]
+    ranges = service.get("loadBalancerSourceRanges")
+    if not ranges:
+        yield "everyone reaches the admin API through its load balancer"
+    if service.get("externalTrafficPolicy") != "Local":
+        yield "the admin API's Service hides the source address from the network policy"
+    for policy in variant.of("NetworkPolicy"):
+        rules = [rule for rule in policy["spec"]["ingress"] if any(port["port"] == "admin" for port in rule["ports"])]
+        if [peer["ipBlock"]["cidr"] for rule in rules for peer in rule["from"]] != ranges:
+            yield "the network policy admits other addresses than the load balancer of the admin API"
+
+
 def pods_have_no_privileges(variant):
     pod, container = variant.pod["securityContext"], variant.container["securityContext"]
     if pod.get("runAsNonRoot") is not True or pod.get("seccompProfile") != {"type": "RuntimeDefault"}:
@@ -191,7 +238,7 @@ def pods_have_no_privileges(variant):
 
 
 def data_is_on_the_volume(variant):
-    (mount,) = variant.container["volumeMounts"]
+    mount = variant.container["volumeMounts"][0]
     if mount["mountPath"] != variant.environment["STEAD_NODE_DATA"] or mount.get("readOnly"):
         yield "node.data is not on the volume"
     if variant.is_deployment:

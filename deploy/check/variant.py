@@ -4,6 +4,7 @@ from pathlib import Path
 
 import yaml
 
+import json_patch
 from sources import ROOT
 
 WORKLOADS = ("Deployment", "StatefulSet")
@@ -28,14 +29,30 @@ def read(path: Path) -> list[dict]:
     return [document for document in documents if document is not None]
 
 
-def files(directory: Path) -> list[Path]:
-    """The manifests that a kustomization lists, directly or through other kustomizations."""
+def read_kustomization(directory: Path) -> dict:
     (kustomization,) = read(directory / "kustomization.yaml")
     # Other keys could change the manifests, and are not supported here.
-    known = {"apiVersion", "kind", "resources"}
-    assert set(kustomization) == known, f"{directory}: kustomization.yaml has more than {known}"
+    known = {"apiVersion", "kind", "resources", "patches"}
+    assert set(kustomization) <= known, f"{directory}: kustomization.yaml has more than {known}"
+    return kustomization
+
+
+def build(directory: Path) -> list[dict]:
+    """The manifests of a kustomization, with its patches applied."""
+    kustomization = read_kustomization(directory)
+    paths = [(directory / resource).resolve() for resource in kustomization["resources"]]
+    manifests = [manifest for path in paths for manifest in (build(path) if path.is_dir() else read(path))]
+    for patch in kustomization.get("patches", []):
+        (target,) = [one for one in manifests if patch["target"] == {"kind": one["kind"], "name": one["metadata"]["name"]}]
+        for operation in yaml.load(patch["patch"], Loader=StrictLoader):
+            json_patch.apply(target, operation)
+    return manifests
+
+
+def files(directory: Path) -> list[Path]:
+    """The manifests that a kustomization lists, directly or through other kustomizations."""
     found = []
-    for resource in kustomization["resources"]:
+    for resource in read_kustomization(directory)["resources"]:
         path = (directory / resource).resolve()
         found += files(path) if path.is_dir() else [path]
     return found
@@ -50,8 +67,7 @@ class Variant:
 
     @classmethod
     def load(cls, name: str) -> "Variant":
-        listed = files(ROOT / "deploy/kubernetes" / name)
-        return cls(name, [manifest for path in listed for manifest in read(path)])
+        return cls(name, build(ROOT / "deploy/kubernetes" / name))
 
     def of(self, *kinds: str) -> list[dict]:
         return [manifest for manifest in self.manifests if manifest["kind"] in kinds]

@@ -42,6 +42,33 @@ storage:
   volumeSize: 20Gi
   className: ""
 
+# One cluster over several regions; see ../examples/regions.yaml.
+regions:
+  # At least three values of the Nodes' label topology.kubernetes.io/region. The pods are spread over
+  # them, and each gets a Service. Empty means one data centre.
+  names: []
+  # The longest round trip between two pods, with its jitter. `stead cluster status` measures it.
+  roundTripMs: 0
+  # The replicas of a region that is lost as a whole are not replaced before.
+  graceSeconds: 3600
+
+# This cluster is one of a standby pair; see ../examples/primary.yaml and standby.yaml. It needs the
+# variant statefulset, and the key `standby-token` in the Secret `secretName`.
+standby:
+  # The URL of the other cluster's admin API. Empty means that there is no pair.
+  peer: ""
+  # The address ranges from which the other cluster's pods connect.
+  peerAddressRanges: []
+  # Whether the cluster begins as the standby. It matters only when the cluster is created.
+  follow: false
+  # The URL at which callers reach this cluster.
+  ingressUrl: ""
+  # An existing Secret with tls.crt and tls.key for the admin API, and ca.crt with all authorities
+  # that the nodes trust.
+  tlsSecretName: stead-admin-tls
+  # For the load balancer in front of the admin API.
+  serviceAnnotations: {}
+
 networkPolicy:
   enabled: true
   # The namespace whose pods may reach the monitoring port.

@@ -25,6 +25,16 @@ spec:
   nodeSelector:
     {{- toYaml . | nindent 4 }}
   {{- end }}
+  {{- with (.Values.regions).names }}
+  affinity:
+    nodeAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        nodeSelectorTerms:
+          - matchExpressions:
+              - key: topology.kubernetes.io/region
+                operator: In
+                values: {{ toJson . }}
+  {{- end }}
   {{- with .Values.tolerations }}
   tolerations:
     {{- toYaml . | nindent 4 }}
@@ -48,6 +58,12 @@ spec:
     - topologyKey: topology.kubernetes.io/zone
       whenUnsatisfiable: ScheduleAnyway
       {{- include "stead.spread" . | nindent 6 }}
+    {{- if (.Values.regions).names }}
+    - topologyKey: topology.kubernetes.io/region
+      minDomains: {{ len .Values.regions.names }}
+      whenUnsatisfiable: DoNotSchedule
+      {{- include "stead.spread" . | nindent 6 }}
+    {{- end }}
   containers:
     - name: stead
       image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
@@ -90,6 +106,19 @@ spec:
               containerName: stead
               resource: limits.memory
               divisor: "1"
+        {{- if (.Values.regions).names }}
+        - name: STEAD_CLUSTER_REGION
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/region']
+        {{- end }}
+        {{- if (.Values.standby).peer }}
+        - name: STEAD_STANDBY_TOKEN
+          valueFrom:
+            secretKeyRef:
+              name: {{ quote .Values.secretName }}
+              key: standby-token
+        {{- end }}
       ports:
         - name: ingress
           containerPort: 8080
@@ -145,6 +174,15 @@ spec:
       volumeMounts:
         - name: data
           mountPath: /data
+  {{- if (.Values.standby).peer }}
+        - name: tls
+          mountPath: /tls
+          readOnly: true
+  volumes:
+    - name: tls
+      secret:
+        secretName: {{ quote .Values.standby.tlsSecretName }}
+  {{- end }}
   {{- if $isDeployment }}
   volumes:
     - name: data
@@ -152,7 +190,7 @@ spec:
   {{- end }}
 {{- end }}
 
-{{/* What the spreads over machines and over zones share. */}}
+{{/* What the spreads over machines, zones and regions share. */}}
 {{- define "stead.spread" -}}
 maxSkew: 1
 nodeTaintsPolicy: Honor

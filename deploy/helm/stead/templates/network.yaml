@@ -31,4 +31,14 @@ spec:
       ports:
         - port: monitoring
           protocol: TCP
+    {{- if (.Values.standby).peer }}
+    - from:
+        {{- range .Values.standby.peerAddressRanges }}
+        - ipBlock:
+            cidr: {{ quote . }}
+        {{- end }}
+      ports:
+        - port: admin
+          protocol: TCP
+    {{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- include "stead.checkValues" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
