@@ -35,6 +35,7 @@ impl EntityService for Cluster {
                 after: after.clone(),
                 count_max: count_max as u64,
             };
+            self.0.core.check_leaders()?;
             let mut entities = self.0.core.router.on_all_leaders(request).await?;
             entities.sort_unstable();
             entities.truncate(count_max);
@@ -153,6 +154,7 @@ impl Cluster {
     ) -> Result<Vec<TracedCommand>, CallError> {
         let request =
             |partitions| Trace { partitions, ids: ids.to_vec(), count_max: count_max as u64 };
+        self.0.core.check_leaders()?;
         let mut commands = self.0.core.router.on_all_leaders(request).await?;
         commands.sort_by_key(|command| command.recorded_at);
         commands.truncate(count_max);

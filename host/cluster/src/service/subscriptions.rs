@@ -21,6 +21,7 @@ const PROBLEMS_TIMEOUT: Duration = Duration::from_secs(1);
 impl SubscriptionService for Cluster {
     fn subscriptions(&self) -> BoxFuture<'_, Result<Vec<SubscriptionStatus>, CallError>> {
         Box::pin(async move {
+            self.0.core.check_leaders()?;
             let mut statuses = self
                 .0
                 .core
@@ -62,7 +63,10 @@ impl SubscriptionService for Cluster {
         of: Option<SubscriptionId>,
         count_max: usize,
     ) -> BoxFuture<'_, Result<Vec<DeadLetter>, CallError>> {
-        Box::pin(self.0.core.router.dead_letters(of, count_max))
+        Box::pin(async move {
+            self.0.core.check_leaders()?;
+            self.0.core.router.dead_letters(of, count_max).await
+        })
     }
 
     fn resolve_dead_letter(
@@ -79,7 +83,10 @@ impl SubscriptionService for Cluster {
         group: SubscriptionId,
         count_max: usize,
     ) -> BoxFuture<'_, Result<Vec<LeasedEvent>, CallError>> {
-        Box::pin(self.0.core.router.lease_events(group, count_max))
+        Box::pin(async move {
+            self.0.core.gate.check()?;
+            self.0.core.router.lease_events(group, count_max).await
+        })
     }
 
     fn acknowledge(
@@ -87,6 +94,9 @@ impl SubscriptionService for Cluster {
         group: SubscriptionId,
         acknowledgements: Vec<Acknowledgement>,
     ) -> BoxFuture<'_, Result<u64, CallError>> {
-        Box::pin(self.0.core.router.acknowledge(group, acknowledgements))
+        Box::pin(async move {
+            self.0.core.gate.check()?;
+            self.0.core.router.acknowledge(group, acknowledgements).await
+        })
     }
 }
