@@ -26,6 +26,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The loss of one machine would stop {{ $value }} partitions. Move a node to another machine."
+      - alert: SteadFatalLoss
+        expr: max by (job, kind, name) (stead_cluster_fatal_loss_partitions) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The loss of {{ $labels.kind }} {{ $labels.name }} would stop {{ $value }} partitions. Run nodes in at least three {{ $labels.kind }}s."
+      - alert: SteadRoundTripTooLow
+        expr: max by (job) (stead_cluster_round_trip_too_low) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Nodes are farther apart than cluster.round-trip says, which causes elections. `stead cluster status` shows the round trips."
       - alert: SteadHandoverTooSlow
         expr: stead_handover_estimate_seconds > stead_handover_timeout_seconds
         for: 5m
@@ -88,3 +100,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} will soon refuse updates of collections. Delete keys, or raise memory.collections-max."
+      - alert: SteadStandbyLags
+        expr: >-
+          stead_standby_lag_seconds > 10
+          or (stead_standby_role{role="standby"} == 1 unless ignoring (role) stead_standby_lag_seconds)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is behind its primary, or has no complete copy. See `stead standby status`."
+      - alert: SteadClusterFenced
+        expr: max by (job, role) (stead_standby_role{role=~"fenced|sealed"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster is {{ $labels.role }}: it neither accepts commands nor follows. See `stead standby status`."

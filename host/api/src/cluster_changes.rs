@@ -1,10 +1,10 @@
-//! Changes that operators make to a cluster: drain, quorum recovery, fault injection.
+//! Changes that operators make to a cluster: drain, preferred regions, quorum recovery, fault injection.
 
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use stead_model::NodeId;
+use stead_model::{NodeId, Region, RoundTrip};
 use utoipa::ToSchema;
 
 use crate::{BackupRequest, BackupResponse, CallError};
@@ -25,6 +25,13 @@ pub trait ClusterService {
 
     /// Cancels the drain of a node.
     fn undrain(&self, node: NodeId) -> BoxFuture<'_, Result<DrainResponse, ClusterChangeError>>;
+
+    /// Sets the regions whose nodes should lead, the most preferred first. With none, all nodes lead.
+    fn prefer_regions(&self, regions: Vec<Region>)
+    -> BoxFuture<'_, Result<(), ClusterChangeError>>;
+
+    /// The longest round trip between two nodes, as configured.
+    fn round_trip(&self) -> RoundTrip;
 
     /// Removes nodes that are lost for good, and restores the quorum of partitions that
     /// lost it with them. Without `accept_data_loss`, only reports what would happen.
@@ -67,6 +74,15 @@ pub struct DrainResponse {
     pub nodes_remaining: u64,
     /// Consequences that the operator should know, a sentence each.
     pub warnings: Vec<String>,
+}
+
+/// The regions whose nodes should lead.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct PreferredRegions {
+    /// The regions, the most preferred first. If there are none, all nodes lead.
+    #[schema(value_type = Vec<String>)]
+    pub regions: Vec<Region>,
 }
 
 /// Names the nodes that are lost for good.

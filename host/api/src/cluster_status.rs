@@ -40,6 +40,82 @@ pub struct ClusterStatus {
     /// The machines that have a majority of some partition's voters.
     #[serde(default)]
     pub machine_majorities: Vec<MachineMajority>,
+    /// The regions and zones whose loss would stop partitions.
+    #[serde(default)]
+    pub fatal_losses: Vec<FatalLoss>,
+    /// The regions whose nodes should lead, the most preferred first.
+    #[serde(default)]
+    pub preferred_regions: Vec<String>,
+    /// The measured round trips between regions, and within each region.
+    #[serde(default)]
+    pub round_trips: Vec<MeasuredRoundTrip>,
+    /// Whether the nodes measure round trips that are too long for some node's `cluster.round-trip`.
+    #[serde(default)]
+    pub round_trip_too_low: bool,
+    /// What the reporting node has exchanged with each region since its start.
+    #[serde(default)]
+    pub traffic: Vec<RegionTraffic>,
+}
+
+/// A region or zone whose loss would stop partitions, because too many of their voters are in it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct FatalLoss {
+    /// Whether a region or a zone is meant.
+    pub kind: DomainKind,
+    /// The name of the region or zone.
+    pub name: String,
+    /// The partitions.
+    pub partitions: Vec<u16>,
+}
+
+/// A kind of failure domain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum DomainKind {
+    /// The nodes with the same `cluster.region`.
+    Region,
+    /// The nodes with the same `cluster.zone`, in a cluster without several regions.
+    Zone,
+}
+
+impl DomainKind {
+    /// The name, as in JSON.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Region => "region",
+            Self::Zone => "zone",
+        }
+    }
+}
+
+/// The round trip between the nodes of two regions. An absent region stands for the nodes without one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct MeasuredRoundTrip {
+    /// The region whose name sorts first.
+    pub from: Option<String>,
+    /// The other region, or the same one.
+    pub to: Option<String>,
+    /// The median of the last seconds, for the slowest pair of nodes.
+    pub round_trip_us: u64,
+}
+
+/// The bytes that a node has exchanged with the nodes of a region.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct RegionTraffic {
+    /// The region of the other nodes. Absent for the nodes without one.
+    pub region: Option<String>,
+    /// The bytes sent, after compression.
+    pub sent_bytes: u64,
+    /// The bytes sent, before compression.
+    pub sent_uncompressed_bytes: u64,
+    /// The bytes received, before decompression.
+    pub received_bytes: u64,
+    /// The bytes received, after decompression.
+    pub received_uncompressed_bytes: u64,
 }
 
 /// A machine whose loss would stop partitions, because several of their voters run on it.
@@ -146,6 +222,12 @@ pub struct ClusterNode {
     /// How long the node has for that.
     #[serde(default)]
     pub handover_timeout_ms: Option<u64>,
+    /// The node's region.
+    #[serde(default)]
+    pub region: Option<String>,
+    /// The node's `cluster.round-trip`, if the node responds.
+    #[serde(default)]
+    pub round_trip_ms: Option<u64>,
 }
 
 /// A partition of a cluster.

@@ -1,7 +1,8 @@
-//! What this node knows about the liveness of the other nodes.
+//! What this node knows about the liveness and the regions of the other nodes.
 //!
-//! The [monitor](super::monitor) updates this table from gossip and the transport. All other
-//! parts only read it, and treat it as a hint.
+//! The [monitor](super::monitor) updates the liveness from gossip and the transport, and
+//! [`RegionSync`](crate::placement::region_sync::RegionSync) the regions. All other parts only read this table,
+//! and treat it as a hint.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,11 +12,11 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use stead_api::NodeLiveness;
-use stead_model::{NodeId, TimestampMs};
+use stead_model::{NodeId, Region, TimestampMs};
 use stead_node::Clock;
 use tokio::time::Instant;
 
-use super::node_blocklist::NodeBlocklist;
+use super::{node_blocklist::NodeBlocklist, region_table::RegionTable};
 
 /// A node of the cluster, as gossip describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +49,17 @@ struct Nodes {
     /// Measured by the monotonic clock: a wall clock that jumps must neither delay nor start
     /// the replacement of replicas.
     unreachable_since: BTreeMap<NodeId, Instant>,
+    regions: RegionTable,
+}
+
+impl Nodes {
+    fn observe_regions(&mut self) {
+        let Self { known, unreachable_since, regions } = self;
+        regions.observe(|node| {
+            known.get(&node).is_some_and(|known| known.liveness != NodeLiveness::Unreachable)
+                && !unreachable_since.contains_key(&node)
+        });
+    }
 }
 
 impl LivenessTable {
@@ -63,17 +75,65 @@ impl LivenessTable {
 
     /// Replaces what gossip knows of the nodes, this node included.
     pub fn set_known(&self, known: BTreeMap<NodeId, KnownNode>) {
-        self.nodes().known = known;
+        let mut nodes = self.nodes();
+        nodes.known = known;
+        nodes.observe_regions();
     }
 
     /// Marks a node as reachable or unreachable.
     pub fn set_reachable(&self, node: NodeId, is_reachable: bool) {
         let mut nodes = self.nodes();
-        if is_reachable {
-            nodes.unreachable_since.remove(&node);
-        } else {
-            nodes.unreachable_since.entry(node).or_insert_with(Instant::now);
+        if is_reachable != nodes.unreachable_since.contains_key(&node) {
+            return;
         }
+        match is_reachable {
+            true => nodes.unreachable_since.remove(&node),
+            false => nodes.unreachable_since.insert(node, Instant::now()),
+        };
+        nodes.observe_regions();
+    }
+
+    /// Sets the regions of some nodes.
+    pub fn set_regions(&self, regions: impl IntoIterator<Item = (NodeId, Option<Region>)>) {
+        let mut nodes = self.nodes();
+        for (node, region) in regions {
+            match region {
+                Some(region) => nodes.regions.nodes.insert(node, region),
+                None => nodes.regions.nodes.remove(&node),
+            };
+        }
+        nodes.observe_regions();
+    }
+
+    /// A node's region, also while the node is down. `None` if it has none, or has only just joined.
+    #[must_use]
+    pub fn region_of(&self, node: NodeId) -> Option<Region> {
+        self.nodes().regions.nodes.get(&node).cloned()
+    }
+
+    /// This node's region.
+    #[must_use]
+    pub fn own_region(&self) -> Option<Region> {
+        self.region_of(self.0.own_id)
+    }
+
+    /// Sets the regions whose nodes should lead.
+    pub fn set_preferred_regions(&self, regions: Vec<Region>) {
+        self.nodes().regions.preferred = regions;
+    }
+
+    /// The regions whose nodes should lead, the most preferred first.
+    #[must_use]
+    pub fn preferred_regions(&self) -> Vec<Region> {
+        self.nodes().regions.preferred.clone()
+    }
+
+    /// The position of a node's region among the preferred regions. All other nodes have the next position.
+    #[must_use]
+    pub fn leader_rank(&self, node: NodeId) -> usize {
+        let nodes = self.nodes();
+        let (region, preferred) = (nodes.regions.nodes.get(&node), &nodes.regions.preferred);
+        preferred.iter().position(|other| Some(other) == region).unwrap_or(preferred.len())
     }
 
     /// All nodes that gossip knows, this node included.
@@ -142,6 +202,19 @@ impl LivenessTable {
             None => *nodes.unreachable_since.entry(node).or_insert_with(Instant::now),
         };
         drop(nodes);
+        self.timestamp(since)
+    }
+
+    /// When the grace period of an unreachable node began. It begins anew when the node's region returns from an
+    /// outage, because the nodes of a region don't all return at the same moment.
+    #[must_use]
+    pub fn grace_since(&self, node: NodeId) -> TimestampMs {
+        let returned = self.nodes().regions.reachable_since(node);
+        let since = self.unreachable_since(node);
+        returned.map_or(since, |returned| since.max(self.timestamp(returned)))
+    }
+
+    fn timestamp(&self, since: Instant) -> TimestampMs {
         let elapsed_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
         TimestampMs(self.0.clock.now().get().saturating_sub(elapsed_ms))
     }
@@ -192,6 +265,25 @@ mod tests {
         assert_eq!(address(4), Some((other_host, 2).into()));
         table.set_reachable(NodeId(4), false);
         assert_eq!(address(4), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn grace_begins_anew_when_a_region_returns() {
+        const MINUTE: std::time::Duration = std::time::Duration::from_secs(60);
+        let table = LivenessTable::new(NodeId(1), Clock::system(), NodeBlocklist::default());
+        table.set_known([1, 2, 3, 4].map(|id| (NodeId(id), known(NodeLiveness::Alive))).into());
+        let regions = (1..).map(NodeId).zip(["eu", "eu", "us", "us"]);
+        table.set_regions(regions.map(|(node, region)| (node, region.parse().ok())));
+        let minutes = |id| {
+            let since = table.grace_since(NodeId(id));
+            (Clock::system().now().get().saturating_sub(since.get()) + 30_000) / 60_000
+        };
+        [2, 3, 4].into_iter().for_each(|id| table.set_reachable(NodeId(id), false));
+        tokio::time::advance(MINUTE * 5).await;
+        assert_eq!([2, 3, 4].map(minutes), [5, 5, 5]);
+        table.set_reachable(NodeId(3), true);
+        tokio::time::advance(MINUTE).await;
+        assert_eq!([2, 4].map(minutes), [6, 1]);
     }
 
     #[test]

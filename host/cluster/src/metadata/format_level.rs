@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     membership::liveness::LivenessTable,
-    operations::group_reports::ReportCollector,
+    operations::group_reports::{REQUEST_ROUND_TRIPS, ReportCollector},
     requests::format_level::{self, LevelReport},
     rpc::client::RpcClient,
 };
@@ -52,10 +52,16 @@ impl ClusterLevel {
             return true;
         }
         let nodes = self.liveness.alive();
-        let reports = self.rpc.call_all(nodes, &format_level::FormatLevel, RESPONSE_TIMEOUT).await;
+        let reports =
+            self.rpc.call_all(nodes, &format_level::FormatLevel, self.response_timeout()).await;
         let raised = self.current.wait_for(|current| *current >= level);
+        let timeout = self.rpc.round_trip().extend(RAISE_TIMEOUT, 4 * REQUEST_ROUND_TRIPS);
         reports.values().all(|report| report.supported >= level)
-            && tokio::time::timeout(RAISE_TIMEOUT, raised).await.is_ok()
+            && tokio::time::timeout(timeout, raised).await.is_ok()
+    }
+
+    fn response_timeout(&self) -> Duration {
+        self.rpc.round_trip().extend(RESPONSE_TIMEOUT, REQUEST_ROUND_TRIPS)
     }
 
     /// Checks that this node supports a level of its cluster.
@@ -111,8 +117,10 @@ impl ClusterLevel {
     async fn common_level(&self) -> Option<FormatLevel> {
         let members = self.reports.groups().await.settled_members(self.count)?.into_iter();
         let nodes: BTreeSet<_> = members.chain(self.liveness.alive()).collect();
-        let reports =
-            self.rpc.call_all(nodes.clone(), &format_level::FormatLevel, RESPONSE_TIMEOUT).await;
+        let reports = self
+            .rpc
+            .call_all(nodes.clone(), &format_level::FormatLevel, self.response_timeout())
+            .await;
         reports
             .values()
             .map(|report| report.supported)

@@ -33,6 +33,8 @@ pub enum Stream {
     Views,
     /// The roster of the collections. Only the last event is kept. Since `FormatLevel::COLLECTIONS`.
     Roster,
+    /// The regions of the nodes, and the preferred ones. Only the last event is kept. Since `FormatLevel::REGIONS`.
+    Regions,
 }
 
 impl Stream {
@@ -43,6 +45,7 @@ impl Stream {
             Self::Nodes => "metadata/nodes",
             Self::Views => "metadata/views",
             Self::Roster => "metadata/roster",
+            Self::Regions => "metadata/regions",
         };
         text.parse().expect("a valid address")
     }
@@ -187,7 +190,7 @@ impl MetadataChange {
             events,
         });
         // A store drops only events that a snapshot includes.
-        let truncation = (stream == Stream::Roster).then(|| {
+        let truncation = matches!(stream, Stream::Roster | Stream::Regions).then(|| {
             Item::Snapshot(SnapshotItem {
                 address: stream.address(),
                 version: TypeVersion(1),
@@ -255,15 +258,21 @@ mod tests {
 
     #[test]
     fn streams_keep_their_addresses() {
-        for stream in
-            [Stream::FormatLevel, Stream::Types, Stream::Nodes, Stream::Views, Stream::Roster]
-        {
+        for stream in [
+            Stream::FormatLevel,
+            Stream::Types,
+            Stream::Nodes,
+            Stream::Views,
+            Stream::Roster,
+            Stream::Regions,
+        ] {
             let golden = match stream {
                 Stream::FormatLevel => "metadata/format-level",
                 Stream::Types => "metadata/types",
                 Stream::Nodes => "metadata/nodes",
                 Stream::Views => "metadata/views",
                 Stream::Roster => "metadata/roster",
+                Stream::Regions => "metadata/regions",
             };
             assert_eq!(stream.address().to_string(), golden);
         }

@@ -26,6 +26,8 @@ const COPY_ATTEMPTS_MAX: u32 = 6;
 const COPY_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How long other nodes may take to apply a change before it is reported as done.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(10);
+/// The round trips that the copy of a component may take, with TCP's slow start.
+const COPY_ROUND_TRIPS: u32 = 16;
 
 /// Deploys, rolls back and undeploys entity types. Cheap to clone.
 #[derive(Clone)]
@@ -74,7 +76,8 @@ impl TypeChanges {
     async fn replicate_component(&self, component: ComponentHash) -> Result<(), DeployError> {
         let voters = self.consensus.group_status(self.count.metadata()).await.voters;
         let own_id = self.consensus.node_id();
-        let deadline = Instant::now() + REPLICATION_TIMEOUT;
+        let deadline =
+            Instant::now() + self.rpc.round_trip().extend(REPLICATION_TIMEOUT, COPY_ROUND_TRIPS);
         let mut copies: FuturesUnordered<_> = voters
             .iter()
             .filter(|voter| **voter != own_id)
@@ -141,7 +144,8 @@ impl TypeChanges {
     /// Callers may send the next request to any node, so all nodes should know the type.
     async fn wait_for_peers(&self, through: SequenceNumber) {
         let (peers, request) = (self.liveness.alive_peers(), SyncTypes { through });
-        let synced = self.rpc.call_all(peers.clone(), &request, PEERS_TIMEOUT).await;
+        let timeout = self.rpc.round_trip().extend(PEERS_TIMEOUT, COPY_ROUND_TRIPS);
+        let synced = self.rpc.call_all(peers.clone(), &request, timeout).await;
         for node in peers.iter().filter(|node| synced.get(node) != Some(&true)) {
             tracing::warn!(node = %node.short(), "a node has not loaded a deployed type in time");
         }

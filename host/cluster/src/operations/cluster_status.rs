@@ -3,19 +3,20 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
 };
 
 use stead_api::{
-    ClusterNode, ClusterPartition, ClusterStatus, MachineMajority, NodeLiveness, ReplicaMove,
+    ClusterNode, ClusterPartition, ClusterStatus, NodeLiveness, RegionTraffic, ReplicaMove,
     TargetPlacement,
 };
 use stead_model::{ClusterId, NodeId, PartitionCount, PartitionId};
 
 use super::{
+    fatal_losses::{fatal_losses, machine_majorities},
     group_reports::{GroupReport, ReportCollector},
     node_details::Phase,
     node_health::NodeHealth,
+    round_trips,
 };
 use crate::{
     handover::options::HandoverMode,
@@ -24,9 +25,6 @@ use crate::{
     recovery::quorum_loss::QuorumLossDetector,
     requests::target_placements::TargetPlacements,
 };
-
-/// How long the metadata leader may take to report the target placements.
-const TARGETS_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Reports the cluster's status.
 pub struct StatusReporter {
@@ -44,9 +42,10 @@ pub struct StatusReporter {
 impl StatusReporter {
     /// The status of the cluster `cluster`, as this node sees it.
     pub async fn status(&self, cluster: ClusterId) -> ClusterStatus {
-        let (reports, health, targets) = futures::future::join3(
+        let (reports, health, regions, targets) = futures::future::join4(
             self.reports.groups(),
             self.reports.health(),
+            self.reports.regions(self.liveness.alive()),
             self.target_placements(),
         )
         .await;
@@ -70,6 +69,15 @@ impl StatusReporter {
             cluster: Some(cluster.to_string()),
             replicas_configured: self.replicas as u64,
             replicas_target: target as u64,
+            preferred_regions: self
+                .liveness
+                .preferred_regions()
+                .into_iter()
+                .map(String::from)
+                .collect(),
+            round_trips: round_trips::between_regions(&regions),
+            round_trip_too_low: round_trips::is_setting_too_low(&regions),
+            traffic: self.reports.links().traffic.into_iter().map(traffic).collect(),
             ..ClusterStatus::default()
         };
         for (partition, report) in &latest {
@@ -90,7 +98,6 @@ impl StatusReporter {
             }
             status.partitions.push(partition_status(*partition, report, placement));
         }
-        status.machine_majorities = machine_majorities(&latest, &health);
         let has_all_quorums =
             status.quorum_losses.is_empty() && latest.len() > usize::from(self.count.get());
         for node in nodes {
@@ -110,6 +117,9 @@ impl StatusReporter {
             let stopped = health.stopped_replicas.into_iter().map(PartitionId::get);
             let details = health.details.unwrap_or_default();
             let hands_over = details.handover == HandoverMode::Replicas;
+            let report = regions.get(&node);
+            let region = report
+                .map_or_else(|| self.liveness.region_of(node), |report| report.region.clone());
             status.nodes.push(ClusterNode {
                 node: node.to_string(),
                 liveness,
@@ -130,13 +140,17 @@ impl StatusReporter {
                 leaving: details.phase != Phase::Staying,
                 handover_estimate_ms: hands_over.then_some(details.handover_estimate_ms),
                 handover_timeout_ms: hands_over.then_some(details.handover_timeout_ms),
+                region: region.map(String::from),
+                round_trip_ms: report.map(|report| report.configured_us / 1_000),
             });
         }
+        status.machine_majorities = machine_majorities(&status.nodes, &status.partitions);
+        status.fatal_losses = fatal_losses(&status.nodes, &status.partitions);
         status
     }
 
     async fn target_placements(&self) -> BTreeMap<PartitionId, TargetPlacement> {
-        let targets = self.metadata.query(TargetPlacements, TARGETS_TIMEOUT).await;
+        let targets = self.metadata.query(TargetPlacements, self.reports.timeout()).await;
         targets.flatten().unwrap_or_default().into_iter().collect()
     }
 
@@ -164,26 +178,14 @@ struct ReplicaCounts {
     replicas_to_drain: u64,
 }
 
-/// The machines with several voters of a partition, without which it has no quorum.
-fn machine_majorities(
-    groups: &BTreeMap<PartitionId, GroupReport>,
-    health: &BTreeMap<NodeId, NodeHealth>,
-) -> Vec<MachineMajority> {
-    let machine_of = |node| health.get(node)?.details.as_ref()?.machine.as_deref();
-    let mut partitions = BTreeMap::<&str, Vec<u16>>::new();
-    for (partition, report) in groups.iter().filter(|(_, report)| !report.group.is_joint) {
-        let voters = &report.group.voters;
-        let machines: Vec<&str> = voters.iter().filter_map(machine_of).collect();
-        for machine in BTreeSet::from_iter(&machines) {
-            let count = machines.iter().filter(|other| *other == machine).count();
-            if count > 1 && count * 2 > voters.len() {
-                partitions.entry(machine).or_default().push(partition.get());
-            }
-        }
+fn traffic(traffic: stead_transport::RegionTraffic) -> RegionTraffic {
+    RegionTraffic {
+        region: traffic.region.map(String::from),
+        sent_bytes: traffic.sent.wire,
+        sent_uncompressed_bytes: traffic.sent.plain,
+        received_bytes: traffic.received.wire,
+        received_uncompressed_bytes: traffic.received.plain,
     }
-    let majority =
-        |(machine, partitions): (&str, _)| MachineMajority { machine: machine.into(), partitions };
-    partitions.into_iter().map(majority).collect()
 }
 
 /// The replicas that are being added to a partition.

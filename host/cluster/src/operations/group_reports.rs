@@ -8,19 +8,26 @@ use std::{
 use stead_api::NodeCounters;
 use stead_consensus::GroupStatus;
 use stead_model::{FormatLevel, NodeId, PartitionCount, PartitionId};
+use stead_transport::LinkReport;
 use tokio::sync::watch;
 
 use super::node_health::NodeHealth;
 use crate::{
     membership::liveness::LivenessTable,
     requests::{
-        group_statuses::GroupStatuses, node_counters, node_details::NodeDetails, node_health,
+        group_statuses::GroupStatuses,
+        node_counters,
+        node_details::NodeDetails,
+        node_health,
+        node_region::{NodeRegion, RegionReport},
     },
     rpc::{client::RpcClient, request::Request as _},
 };
 
-/// How long a node may take to report.
+/// How long a node in the same room may take to report.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(800);
+/// The round trips of a request, including those that open a connection.
+pub const REQUEST_ROUND_TRIPS: u32 = 4;
 
 /// Collects reports of all alive nodes. Cheap to clone.
 #[derive(Clone)]
@@ -137,10 +144,16 @@ impl ReportCollector {
         Self { rpc, liveness, level }
     }
 
+    /// How long a node may take to report.
+    #[must_use]
+    pub fn timeout(&self) -> Duration {
+        self.rpc.round_trip().extend(REPORT_TIMEOUT, REQUEST_ROUND_TRIPS)
+    }
+
     /// Collects the groups of all alive nodes.
     pub async fn groups(&self) -> GroupReports {
         let nodes = self.liveness.alive();
-        let reports = self.rpc.call_all(nodes, &GroupStatuses, REPORT_TIMEOUT).await;
+        let reports = self.rpc.call_all(nodes, &GroupStatuses, self.timeout()).await;
         let by_partition = reports.into_iter().map(|(node, groups)| {
             (node, groups.into_iter().collect::<BTreeMap<PartitionId, GroupStatus>>())
         });
@@ -157,9 +170,9 @@ impl ReportCollector {
     pub async fn health(&self) -> BTreeMap<NodeId, NodeHealth> {
         let nodes = self.liveness.alive();
         if self.level() < NodeDetails::LEVEL {
-            return self.rpc.call_all(nodes, &node_health::NodeHealth, REPORT_TIMEOUT).await;
+            return self.rpc.call_all(nodes, &node_health::NodeHealth, self.timeout()).await;
         }
-        let reports = self.rpc.call_all(nodes, &NodeDetails, REPORT_TIMEOUT).await.into_iter();
+        let reports = self.rpc.call_all(nodes, &NodeDetails, self.timeout()).await.into_iter();
         reports
             .map(|(node, (health, details))| {
                 (node, NodeHealth { details: Some(details), ..health })
@@ -167,11 +180,22 @@ impl ReportCollector {
             .collect()
     }
 
+    /// Collects the regions and round trips of some nodes. Below `FormatLevel::REGIONS`, only this node answers.
+    pub async fn regions(&self, nodes: BTreeSet<NodeId>) -> BTreeMap<NodeId, RegionReport> {
+        self.rpc.call_all(nodes, &NodeRegion, self.timeout()).await
+    }
+
+    /// What this node's transport has measured.
+    #[must_use]
+    pub fn links(&self) -> LinkReport {
+        self.rpc.links()
+    }
+
     /// Collects the counters of all alive nodes. `None` if a node doesn't respond.
     pub async fn counters(&self) -> BTreeMap<NodeId, Option<NodeCounters>> {
         let nodes = self.liveness.alive();
         let request = node_counters::NodeCounters;
-        let mut counters = self.rpc.call_all(nodes.clone(), &request, REPORT_TIMEOUT).await;
+        let mut counters = self.rpc.call_all(nodes.clone(), &request, self.timeout()).await;
         nodes.into_iter().map(|node| (node, counters.remove(&node))).collect()
     }
 }

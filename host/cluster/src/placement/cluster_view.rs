@@ -33,13 +33,14 @@ pub fn node_views(
         let state = if is_gone || decisions.removed.contains(&node) {
             NodeState::Removed
         } else if !is_alive {
-            NodeState::Unreachable { since: liveness.unreachable_since(node) }
+            NodeState::Unreachable { since: liveness.grace_since(node) }
         } else if has_departed || decisions.draining.contains(&node) {
             NodeState::Draining
         } else {
             NodeState::Alive
         };
-        NodeView::new(state, known.and_then(|known| known.zone.clone()))
+        let zone = known.and_then(|known| known.zone.clone());
+        NodeView { region: liveness.region_of(node), ..NodeView::new(state, zone) }
     };
     nodes.collect::<BTreeSet<_>>().into_iter().map(|node| (node, view(node))).collect()
 }

@@ -12,7 +12,7 @@ use std::{
 use parking_lot::Mutex;
 use stead_api::TargetPlacement;
 use stead_consensus::Consensus;
-use stead_model::{FormatLevel, NodeId, PartitionCount, PartitionId};
+use stead_model::{FormatLevel, NodeId, PartitionCount, PartitionId, Region};
 use stead_node::Clock;
 use stead_placement::{
     ClusterView, NodeState, NodeView, PartitionPlan, Plan, PlanStatus, Progress, Settings, Target,
@@ -22,6 +22,7 @@ use tokio::{task::JoinHandle, time::Instant};
 
 use super::{
     cluster_view::{node_views, partition_view},
+    region_sync::RegionSync,
     step_tracker::StepTracker,
     unwritable_disks::UnwritableDisks,
 };
@@ -43,6 +44,8 @@ const PLAN_INTERVAL: Duration = Duration::from_millis(200);
 /// node a request.
 const IDLE_PLAN_INTERVAL: Duration = Duration::from_millis(800);
 const IDLE_ROUNDS: u32 = 10;
+/// How long the first node of a new cluster waits for the format level at which nodes report their regions.
+const REGIONS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Plans placement while this node is the metadata leader.
 pub struct PlacementController {
@@ -54,6 +57,7 @@ pub struct PlacementController {
     pub(crate) reports: ReportCollector,
     pub(crate) log: MetadataLog,
     pub(crate) decisions: Arc<NodeDecisionLog>,
+    pub(crate) regions: Arc<RegionSync>,
     pub(crate) steps: StepTracker,
     /// The last plan; `None` while another node is the metadata leader.
     pub(crate) plan: Mutex<Option<Plan>>,
@@ -68,8 +72,8 @@ struct Rounds {
     /// The number of rounds in a row without any change.
     idle: u32,
     last: Instant,
-    /// The alive nodes and the decisions in the last round.
-    observed: (BTreeSet<NodeId>, NodeDecisions),
+    /// The alive nodes, the decisions and the preferred regions in the last round.
+    observed: (BTreeSet<NodeId>, NodeDecisions, Vec<Region>),
     /// The task that records the end of drains.
     ending_drains: Option<JoinHandle<()>>,
 }
@@ -86,6 +90,9 @@ impl PlacementController {
                 self.set_plan(None);
                 continue;
             }
+            if rounds.is_none() {
+                self.wait_for_regions().await;
+            }
             let rounds = rounds.get_or_insert_with(|| Rounds {
                 target: None,
                 unwritable_disks: UnwritableDisks::default(),
@@ -101,8 +108,24 @@ impl PlacementController {
         }
     }
 
+    /// Reads the recorded regions. A new cluster begins at the first format level: if it placed its replicas before
+    /// it knows the regions, it would move them again.
+    async fn wait_for_regions(&self) {
+        if self.liveness.own_region().is_some()
+            && self.consensus.group_status(self.count.metadata()).await.voters.len() == 1
+        {
+            let deadline = Instant::now() + REGIONS_TIMEOUT;
+            while self.reports.level() < FormatLevel::REGIONS && Instant::now() < deadline {
+                tokio::time::sleep(PLAN_INTERVAL).await;
+            }
+        }
+        self.regions.recorded.refresh().await;
+    }
+
     fn is_round_due(&self, rounds: &mut Rounds) -> bool {
-        let observed = (self.liveness.alive_peers(), self.decisions.current());
+        let liveness = &self.liveness;
+        let observed =
+            (liveness.alive_peers(), self.decisions.current(), liveness.preferred_regions());
         if observed != rounds.observed {
             rounds.observed = observed;
             rounds.idle = 0;
@@ -111,15 +134,23 @@ impl PlacementController {
     }
 
     async fn run_round(&self, rounds: &mut Rounds) {
-        let (reports, health) =
-            futures::future::join(self.reports.groups(), self.reports.health()).await;
+        // A step that ends while the reports travel may be missing from them.
+        let in_progress = self.steps.in_progress();
+        let (reports, health, ()) = futures::future::join3(
+            self.reports.groups(),
+            self.reports.health(),
+            self.regions.ask_new_nodes(),
+        )
+        .await;
+        let preferred_regions = self.liveness.preferred_regions();
+        let settings = Settings { preferred_regions, ..self.settings.clone() };
         let decisions = self.decisions.current();
         rounds.unwritable_disks.update(&health, Instant::now());
         let unwritable_disks = rounds.unwritable_disks.nodes();
         let mut nodes = node_views(&self.liveness, &reports, &decisions);
         rounds.machines.retain(|node, _| nodes.contains_key(node));
         for (node, view) in &mut nodes {
-            view.can_lead = !unwritable_disks.contains(node);
+            view.can_lead = !unwritable_disks.contains(node) && !self.regions.is_unknown(*node);
             if let Some(health) = health.get(node) {
                 view.can_lead &= !health.is_stopping;
                 view.partitions_without_memory.clone_from(&health.partitions_without_memory);
@@ -142,13 +173,13 @@ impl PlacementController {
                     // Prefer other candidates for a while.
                     view.voters.entry(node).and_modify(|progress| *progress = Progress::Unknown);
                 }
-                view.change = self.steps.in_progress(*partition).or(view.change);
+                view.change = in_progress.get(partition).copied().or(view.change);
                 (*partition, view)
             })
             .collect();
         let metadata = partitions.remove(&self.count.metadata());
         let view = ClusterView { nodes, partitions, now: self.clock.now() };
-        let plan = plan(&self.settings, &view, rounds.target.as_ref());
+        let plan = plan(&settings, &view, rounds.target.as_ref());
         for step in &plan.steps {
             let leader = view.partitions.get(&step.partition()).and_then(|view| view.leader);
             if let Some(leader) = leader {
@@ -163,7 +194,7 @@ impl PlacementController {
                 |partition| partitions.get(&partition).is_some_and(|view| view.has_quorum);
             let view = metadata_view(&view, &decisions, self.count.all().all(has_quorum));
             let partition = self.count.metadata();
-            if let Some(step) = next_metadata_step(&self.settings, &view, partition, &group) {
+            if let Some(step) = next_metadata_step(&settings, &view, partition, &group) {
                 self.steps.start(leader, step);
             }
         }

@@ -1,10 +1,13 @@
 //! Drains nodes: placement moves all replicas of a draining node to other nodes.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use stead_api::{ClusterChangeError, DrainResponse};
 use stead_model::NodeId;
-use stead_placement::NodeState;
+use stead_placement::{NodeState, NodeView};
 
 use super::cluster_view::node_views;
 use crate::{
@@ -113,6 +116,7 @@ impl Drain {
                 self.replicas
             ));
         }
+        warnings.extend(last_in_region(&nodes, node));
         if !decisions.draining.contains(&node) {
             if decisions.draining.len() >= DECISIONS_MAX {
                 return refused(format!(
@@ -153,6 +157,19 @@ impl Drain {
             warnings: Vec::new(),
         })
     }
+}
+
+/// A warning if a node is the last one of its region, and fewer than three regions remain.
+fn last_in_region(nodes: &BTreeMap<NodeId, NodeView>, node: NodeId) -> Option<String> {
+    let region = nodes.get(&node)?.region.as_ref()?;
+    let others =
+        nodes.iter().filter(|(other, view)| **other != node && view.state == NodeState::Alive);
+    let remaining: BTreeSet<_> = others.filter_map(|(_, view)| view.region.as_ref()).collect();
+    (!remaining.contains(region) && remaining.len() < 3).then(|| {
+        format!(
+            "region {region} has no other node; without it, the cluster won't survive the loss of every region"
+        )
+    })
 }
 
 fn unknown_node(node: NodeId) -> ClusterChangeError {

@@ -14,7 +14,8 @@ use tokio::time::Instant;
 
 use super::prerequisites::LeaderPrerequisites;
 use crate::{
-    membership::liveness::LivenessTable, requests::sync_types::SyncTypes, rpc::client::RpcClient,
+    membership::liveness::LivenessTable, operations::group_reports::REQUEST_ROUND_TRIPS,
+    requests::sync_types::SyncTypes, rpc::client::RpcClient,
 };
 
 /// How long the next leader may take to load the deployed types.
@@ -25,6 +26,8 @@ const SYNC_QUERY_TIMEOUT: Duration = Duration::from_millis(300);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a stopping node tries to transfer its leaderships.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(8);
+/// The round trips of a transfer: the target catches up, is told, is elected, and tells the others.
+const TRANSFER_ROUND_TRIPS: u32 = 6;
 /// How many leaderships a stopping node transfers one after the other. Simultaneous transfers delay each
 /// other, and the partitions that wait are still served. A node with more leaderships transfers several
 /// at the same time, so that all are transferred before [`RESIGN_TIMEOUT`].
@@ -100,7 +103,8 @@ impl StepExecutor {
     /// A node that has just joined loads the deployed types and the collections before it can lead.
     async fn check_types_synced(&self, node: NodeId) -> Result<(), String> {
         let request = SyncTypes { through: SequenceNumber(0) };
-        let deadline = Instant::now() + SYNC_TIMEOUT;
+        let deadline =
+            Instant::now() + self.rpc.round_trip().extend(SYNC_TIMEOUT, REQUEST_ROUND_TRIPS);
         match self.rpc.call(node, request, deadline).await {
             Ok(true) => Ok(()),
             Ok(false) | Err(_) => Err(format!(
@@ -113,7 +117,8 @@ impl StepExecutor {
     async fn synced_peers(&self) -> BTreeSet<NodeId> {
         let peers = self.liveness.alive_peers();
         let request = SyncTypes { through: SequenceNumber(0) };
-        let synced = self.rpc.call_all(peers, &request, SYNC_QUERY_TIMEOUT).await;
+        let timeout = self.rpc.round_trip().extend(SYNC_QUERY_TIMEOUT, REQUEST_ROUND_TRIPS);
+        let synced = self.rpc.call_all(peers, &request, timeout).await;
         synced.into_iter().filter_map(|(node, is_synced)| is_synced.then_some(node)).collect()
     }
 
@@ -130,7 +135,8 @@ impl StepExecutor {
             let has_leader = |(): &()| self.consensus.leader(partition).is_some();
             let _ = leader_changes.wait_for(has_leader).await;
         };
-        match tokio::time::timeout(TRANSFER_TIMEOUT, has_new_leader).await {
+        let timeout = self.rpc.round_trip().extend(TRANSFER_TIMEOUT, TRANSFER_ROUND_TRIPS);
+        match tokio::time::timeout(timeout, has_new_leader).await {
             Ok(()) => Ok(()),
             Err(_) => Err(format!("node {} did not become the leader in time", to.short())),
         }
@@ -139,6 +145,10 @@ impl StepExecutor {
     async fn led_groups(&self) -> Vec<(PartitionId, GroupStatus)> {
         let groups = self.count.all_and_metadata().zip(self.consensus.group_statuses().await);
         groups.filter(|(partition, _)| self.leads(*partition)).collect()
+    }
+
+    fn rank(&self) -> impl Fn(NodeId) -> usize {
+        |node| self.liveness.leader_rank(node)
     }
 
     fn leads(&self, partition: PartitionId) -> bool {
@@ -164,7 +174,7 @@ impl StepExecutor {
             led.retain(|(partition, _)| {
                 *partition != self.count.metadata() && !prerequisites.are_met()
             });
-            let transfers = next_leaders(&led, &targets, &targets).into_iter().map(
+            let transfers = next_leaders(&led, &targets, &targets, self.rank()).into_iter().map(
                 |(partition, to)| async move {
                     tracing::info!(%partition, to = %to.short(), "passing on a leadership, because types or collections are missing");
                     (to, self.transfer(partition, to).await)
@@ -182,17 +192,20 @@ impl StepExecutor {
     pub async fn resign(&self) -> bool {
         let synced = self.synced_peers().await;
         self.consensus.stop_campaigning();
-        let deadline = Instant::now() + RESIGN_TIMEOUT;
+        let round_trip = self.rpc.round_trip();
+        let deadline = Instant::now() + round_trip.extend(RESIGN_TIMEOUT, 2 * TRANSFER_ROUND_TRIPS);
         loop {
             let led = self.led_groups().await;
             if led.is_empty() {
                 return true;
             }
-            let followers = next_leaders(&led, &self.liveness.alive_peers(), &synced);
+            let followers = next_leaders(&led, &self.liveness.alive_peers(), &synced, self.rank());
             if followers.is_empty() || Instant::now() >= deadline {
                 return false;
             }
-            let concurrent = followers.len().div_ceil(TRANSFERS_IN_SEQUENCE);
+            // Between regions, transfers wait for the network and not for each other.
+            let in_sequence = if round_trip.0.is_zero() { TRANSFERS_IN_SEQUENCE } else { 2 };
+            let concurrent = followers.len().div_ceil(in_sequence);
             let transfers = followers.into_iter().map(|(partition, follower)| async move {
                 if let Err(reason) = self.transfer(partition, follower).await {
                     tracing::info!(%partition, reason, "a leadership was not transferred");
@@ -207,11 +220,12 @@ impl StepExecutor {
 
 /// Chooses the next leader of each of these groups: an alive voter that has nearly the whole log, and
 /// is `synced` if possible: a new node may still be compiling the types.
-/// Such voters get equally many groups. A group without an alive voter is left out.
+/// Those with the lowest `rank` of their region get equally many groups. A group without an alive voter is left out.
 fn next_leaders(
     led: &[(PartitionId, GroupStatus)],
     alive: &BTreeSet<NodeId>,
     synced: &BTreeSet<NodeId>,
+    rank: impl Fn(NodeId) -> usize,
 ) -> Vec<(PartitionId, NodeId)> {
     let mut counts = BTreeMap::<NodeId, usize>::new();
     let mut chosen = Vec::new();
@@ -220,7 +234,7 @@ fn next_leaders(
             let matched = group.match_index.get(voter).map_or(0, |index| index.get());
             let lag = group.last_entry.index.get().saturating_sub(matched);
             let count = counts.get(voter).copied().unwrap_or_default();
-            (lag / EQUAL_LAG_MAX, !synced.contains(voter), count)
+            (lag / EQUAL_LAG_MAX, !synced.contains(voter), rank(**voter), count)
         });
         if let Some(follower) = follower {
             *counts.entry(*follower).or_default() += 1;
@@ -255,10 +269,13 @@ mod tests {
             .zip(0..)
             .map(|(group, partition)| (PartitionId(partition), group))
             .collect();
-        let chosen = |synced: &BTreeSet<NodeId>| {
-            next_leaders(&led, &alive, synced).iter().map(|(_, node)| node.0).collect::<Vec<_>>()
+        let chosen = |synced: &BTreeSet<NodeId>, preferred: u128| {
+            let leaders =
+                next_leaders(&led, &alive, synced, |node| usize::from(node.0 != preferred));
+            leaders.iter().map(|(_, node)| node.0).collect::<Vec<_>>()
         };
-        assert_eq!(chosen(&alive), [2, 3, 2, 3]);
-        assert_eq!(chosen(&[NodeId(2)].into()), [2, 2, 2, 3], "node 3 is still compiling");
+        assert_eq!(chosen(&alive, 0), [2, 3, 2, 3]);
+        assert_eq!(chosen(&[NodeId(2)].into(), 3), [2, 2, 2, 3], "node 3 is still compiling");
+        assert_eq!(chosen(&alive, 3), [3, 3, 3, 3], "node 3 is in the preferred region");
     }
 }

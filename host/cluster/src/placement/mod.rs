@@ -8,5 +8,6 @@ pub mod controller;
 pub mod drain;
 pub mod executor;
 pub mod prerequisites;
+pub mod region_sync;
 pub mod step_tracker;
 pub mod unwritable_disks;

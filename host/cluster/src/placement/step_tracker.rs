@@ -12,6 +12,7 @@ use crate::{requests::placement_step::PlacementStep, rpc::client::RpcClient};
 /// How long a step may take. The copy of a large replica takes longer, but by then the learner
 /// is a member, and the planner waits for it.
 const STEP_TIMEOUT: Duration = Duration::from_secs(20);
+const STEP_ROUND_TRIPS: u32 = 20;
 /// The delay until a failed step is tried again. It doubles each time.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(250);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
@@ -77,10 +78,10 @@ impl StepTracker {
         self.steps.lock()
     }
 
-    /// The change in progress of a partition.
+    /// The changes in progress.
     #[must_use]
-    pub fn in_progress(&self, partition: PartitionId) -> Option<Change> {
-        self.steps().in_progress.get(&partition).copied()
+    pub fn in_progress(&self) -> BTreeMap<PartitionId, Change> {
+        self.steps().in_progress.clone()
     }
 
     /// Whether no partition has a change in progress.
@@ -115,7 +116,8 @@ impl StepTracker {
         let tracker = self.clone();
         tokio::spawn(async move {
             let request = PlacementStep(step.clone());
-            let deadline = Instant::now() + STEP_TIMEOUT;
+            let deadline =
+                Instant::now() + tracker.rpc.round_trip().extend(STEP_TIMEOUT, STEP_ROUND_TRIPS);
             let call = tracker.rpc.call(leader, request, deadline);
             let result = match tokio::time::timeout_at(deadline, call).await {
                 Ok(Ok(result)) => result,

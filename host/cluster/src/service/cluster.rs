@@ -7,7 +7,7 @@ use stead_api::{
     BackupRequest, BackupResponse, CallError, ClusterChangeError, ClusterService, CreatedCluster,
     DrainResponse, QuorumRecoveryReport, QuorumRecoveryRequest,
 };
-use stead_model::NodeId;
+use stead_model::{NodeId, Region, RoundTrip};
 
 use super::backups;
 use crate::cluster::{Cluster, Member};
@@ -40,6 +40,20 @@ impl ClusterService for Cluster {
             self.member()?;
             self.0.core.cancel_drain(node).await
         })
+    }
+
+    fn prefer_regions(
+        &self,
+        regions: Vec<Region>,
+    ) -> BoxFuture<'_, Result<(), ClusterChangeError>> {
+        Box::pin(async move {
+            self.member()?;
+            self.0.core.prefer_regions(regions).await
+        })
+    }
+
+    fn round_trip(&self) -> RoundTrip {
+        self.0.core.rpc().round_trip()
     }
 
     fn recover_quorum(

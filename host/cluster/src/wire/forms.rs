@@ -153,6 +153,7 @@ enums! {
         ReplayFailed { reason: String },
         LeadersCrashed(nodes: Vec<NodeId>),
         EngineCrashed,
+        NotPrimary { primary: Option<String> },
     }
     DeployError {
         Component(reason: String),

@@ -9,8 +9,8 @@ use axum::{
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use stead_api::{
-    ClusterStatus, CreatedCluster, DrainResponse, NodeCounters, QuorumRecoveryReport,
-    QuorumRecoveryRequest,
+    ClusterStatus, CreatedCluster, DrainResponse, NodeCounters, PreferredRegions,
+    QuorumRecoveryReport, QuorumRecoveryRequest,
 };
 use stead_model::NodeId;
 use utoipa::ToSchema;
@@ -22,7 +22,7 @@ use super::{
 use crate::{routes::routes, service_errors::cluster_change_problem};
 
 pub fn routes() -> AdminRoutes {
-    routes![status, create, counters, drain, undrain, recover, set_blocked_nodes]
+    routes![status, create, counters, drain, undrain, prefer_regions, recover, set_blocked_nodes]
 }
 
 /// The cluster's status, as this node sees it.
@@ -70,6 +70,22 @@ pub async fn undrain(
     PathNode(node): PathNode,
 ) -> AdminResult<Json<DrainResponse>> {
     admin.service.undrain(node).await.map(Json).map_err(cluster_change_problem)
+}
+
+/// Sets the regions whose nodes should lead. The leaderships move afterwards.
+#[utoipa::path(put, path = "/cluster/preferred-regions",
+    request_body = PreferredRegions, responses((status = 200, body = PreferredRegions)))]
+pub async fn prefer_regions(
+    State(admin): State<AdminState>,
+    request: Request,
+) -> AdminResult<Json<PreferredRegions>> {
+    let preferred: PreferredRegions = read_json(&admin, request).await?;
+    admin
+        .service
+        .prefer_regions(preferred.regions.clone())
+        .await
+        .map_err(cluster_change_problem)?;
+    Ok(Json(preferred))
 }
 
 /// Removes nodes that are lost for good and restores lost quorums, or

@@ -10,15 +10,15 @@ use http::header::CONTENT_TYPE;
 use prometheus_client::{
     encoding::text,
     metrics::{
-        counter::ConstCounter,
+        counter::{ConstCounter, Counter},
         family::Family,
         gauge::{ConstGauge, Gauge},
     },
     registry::Registry,
 };
 use stead_api::{
-    ClusterStatus, CollectionsStatus, NodeLiveness, NodeStatus, Service, SubscriptionReport,
-    ViewStatus,
+    ClusterRole, ClusterStatus, CollectionsStatus, NodeLiveness, NodeStatus, RegionTraffic,
+    Service, StandbyStatus, SubscriptionReport, ViewStatus,
 };
 use tokio::time::timeout;
 
@@ -26,27 +26,31 @@ use super::request_metrics;
 
 /// How long a scrape waits for other nodes. Then their metrics are omitted.
 const CLUSTER_TIMEOUT: Duration = Duration::from_millis(1_500);
+const CLUSTER_ROUND_TRIPS: u32 = 5;
 const DEAD_LETTERS_MAX: usize = 100;
 
-type Gauges = Family<[(&'static str, String); 1], Gauge<f64, AtomicU64>>;
+type Gauges<const LABELS: usize> = Family<[(&'static str, String); LABELS], Gauge<f64, AtomicU64>>;
 
 /// The metrics, in the text format of Prometheus.
 #[utoipa::path(get, path = "/metrics",
     responses((status = 200, body = String, content_type = "application/openmetrics-text")))]
 pub async fn scrape(State(service): State<Arc<dyn Service>>) -> impl IntoResponse {
+    let limit = service.round_trip().extend(CLUSTER_TIMEOUT, CLUSTER_ROUND_TRIPS);
     let (cluster, subscriptions, problems, dead_letters) = tokio::join!(
-        timeout(CLUSTER_TIMEOUT, service.cluster_status()),
-        timeout(CLUSTER_TIMEOUT, service.subscriptions()),
-        timeout(CLUSTER_TIMEOUT, service.subscription_problems()),
-        timeout(CLUSTER_TIMEOUT, service.dead_letters(None, DEAD_LETTERS_MAX)),
+        timeout(limit, service.cluster_status()),
+        timeout(limit, service.subscriptions()),
+        timeout(limit, service.subscription_problems()),
+        timeout(limit, service.dead_letters(None, DEAD_LETTERS_MAX)),
     );
     let mut metrics = Metrics(Registry::with_prefix("stead"));
     request_metrics::register(&mut metrics.0);
     metrics.add_node(&service.node_status());
+    metrics.add_standby(&service.standby_status());
     metrics.add_views(&service.views());
     metrics.add_collections(&service.collections_status());
     if let Ok(cluster) = cluster {
         metrics.add_cluster(&cluster);
+        metrics.add_regions(&cluster);
     }
     if let Ok(Ok(subscriptions)) = subscriptions {
         metrics.add_subscriptions(&SubscriptionReport::join(
@@ -147,6 +151,55 @@ impl Metrics {
         }
     }
 
+    fn add_regions(&mut self, cluster: &ClusterStatus) {
+        if cluster.cluster.is_none() {
+            return;
+        }
+        let losses = self.gauges(
+            "cluster_fatal_loss_partitions",
+            "Partitions that the loss of a region or zone would stop",
+        );
+        for loss in &cluster.fatal_losses {
+            let labels = [("kind", loss.kind.as_str().to_owned()), ("name", loss.name.clone())];
+            losses.get_or_create(&labels).set(loss.partitions.len() as f64);
+        }
+        let label = |region: &Option<String>| region.clone().unwrap_or_default();
+        let round_trips =
+            self.gauges("cluster_round_trip_seconds", "Measured round trip between regions");
+        for pair in &cluster.round_trips {
+            let labels = [("from", label(&pair.from)), ("to", label(&pair.to))];
+            round_trips.get_or_create(&labels).set(pair.round_trip_us as f64 / 1e6);
+        }
+        self.gauge(
+            "cluster_round_trip_too_low",
+            "1 if round trips are longer than cluster.round-trip",
+            cluster.round_trip_too_low.into(),
+        );
+        let mut count = |name: &str, help: &str, bytes: fn(&RegionTraffic) -> u64| {
+            let counters = Family::<[(&str, String); 1], Counter>::default();
+            for traffic in &cluster.traffic {
+                counters
+                    .get_or_create(&[("region", label(&traffic.region))])
+                    .inc_by(bytes(traffic));
+            }
+            self.0.register(name, help, counters);
+        };
+        count("region_sent_bytes", "Sent to the nodes of a region", |traffic| traffic.sent_bytes);
+        count(
+            "region_sent_uncompressed_bytes",
+            "Sent to a region, before compression",
+            |traffic| traffic.sent_uncompressed_bytes,
+        );
+        count("region_received_bytes", "Received from the nodes of a region", |traffic| {
+            traffic.received_bytes
+        });
+        count(
+            "region_received_uncompressed_bytes",
+            "Received from a region, after decompression",
+            |traffic| traffic.received_uncompressed_bytes,
+        );
+    }
+
     fn add_subscriptions(&mut self, reports: &[SubscriptionReport]) {
         let lags =
             self.gauges("cluster_subscription_lag_seconds", "Age of the oldest unsent event");
@@ -169,6 +222,28 @@ impl Metrics {
             parked.get_or_create(&labels).inc_by(status.parked as f64);
             skipped.get_or_create(&labels).inc_by(problems.skipped.count as f64);
             failed.get_or_create(&labels).inc_by(problems.failures.count as f64);
+        }
+    }
+
+    fn add_standby(&mut self, status: &StandbyStatus) {
+        let roles = self.gauges("standby_role", "1 for the role of the node's cluster");
+        for (role, name) in [
+            (ClusterRole::Primary, "primary"),
+            (ClusterRole::Sealed, "sealed"),
+            (ClusterRole::Standby, "standby"),
+            (ClusterRole::Fenced, "fenced"),
+        ] {
+            roles.get_or_create(&[("role", name.into())]).set(f64::from(role == status.role));
+        }
+        if let Some(ms) = status.lag_ms {
+            self.seconds("standby_lag_seconds", "Age of the node's copy of the primary", ms);
+        }
+        if let Some(ms) = status.peer_contact_ms {
+            self.seconds(
+                "standby_peer_contact_seconds",
+                "Time since the other cluster was heard",
+                ms,
+            );
         }
     }
 
@@ -235,7 +310,7 @@ impl Metrics {
         self.0.register(name, help, ConstGauge::new(ms as f64 / 1e3));
     }
 
-    fn gauges(&mut self, name: &str, help: &str) -> Gauges {
+    fn gauges<const LABELS: usize>(&mut self, name: &str, help: &str) -> Gauges<LABELS> {
         let gauges = Gauges::default();
         self.0.register(name, help, gauges.clone());
         gauges

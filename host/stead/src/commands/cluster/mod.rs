@@ -1,13 +1,14 @@
-//! `stead cluster`: creates the cluster, shows its status, and recovers it from lost majorities.
+//! `stead cluster`: creates the cluster, shows its status, sets preferred regions, and recovers it from lost majorities.
 
 mod create;
+mod prefer;
 mod recover;
 mod status;
 mod warnings;
 
 use stead_terminal::CliError;
 
-/// Create the cluster, show its status, or recover from a lost majority.
+/// Create the cluster, show its status, prefer regions, or recover from a lost majority.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -20,6 +21,7 @@ enum ClusterCommand {
     #[command(alias = "found")]
     Create(create::Args),
     Status(status::Args),
+    Prefer(prefer::Args),
     Recover(recover::Args),
 }
 
@@ -29,6 +31,7 @@ impl Args {
         match &self.command {
             ClusterCommand::Create(args) => args.client.json,
             ClusterCommand::Status(args) => args.client.json,
+            ClusterCommand::Prefer(args) => args.client.json,
             ClusterCommand::Recover(args) => args.client.json,
         }
     }
@@ -39,6 +42,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     match &args.command {
         ClusterCommand::Create(args) => create::run(args).await,
         ClusterCommand::Status(args) => status::run(args).await,
+        ClusterCommand::Prefer(args) => prefer::run(args).await,
         ClusterCommand::Recover(args) => recover::run(args).await,
     }
 }

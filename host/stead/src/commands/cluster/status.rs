@@ -6,7 +6,7 @@ use stead_api::{ClusterNode, ClusterStatus, NodeLiveness, ReplicaMove};
 use stead_terminal::{CliError, Screen, Table, format_count, short_id};
 
 use super::warnings::print_warnings;
-use crate::client_flags::ClientFlags;
+use crate::{client_flags::ClientFlags, commands::role};
 
 /// The time between two updates with `--watch`.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,6 +37,11 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
                 // Clear the screen and move to its top left corner.
                 session.screen.raw(b"\x1b[H\x1b[2J")?;
             }
+            // A node of an older release has no role.
+            let standby = role::fetch(&session).await.unwrap_or_default();
+            if let Some(role) = role::describe_if_paired(&standby) {
+                session.screen.line(format!("role: {role}; see `stead standby status`"))?;
+            }
             print_status(&session.screen, status, is_terminal)?;
         }
         if !args.watch {
@@ -64,7 +69,13 @@ fn print_status(
     overview.add("under-replicated", format_count(status.under_replicated));
     overview.add("without a leader", format_count(status.leaderless));
     overview.add("changing membership", format_count(status.reconfiguring));
+    if !status.preferred_regions.is_empty() {
+        overview.add("leaders prefer", status.preferred_regions.join(", then "));
+    }
     screen.table(&overview)?;
+    if status.nodes.iter().any(|node| node.region.is_some()) && !status.round_trips.is_empty() {
+        screen.table(&round_trip_table(status))?;
+    }
     print_moves(screen, &status.moves, is_terminal)?;
     print_warnings(screen, status);
     Ok(())
@@ -81,10 +92,10 @@ fn node_table(status: &ClusterStatus) -> Table {
         "peers",
         "ingress",
         "machine",
+        "region",
     ];
     let mut table = Table::new(columns).align_right(2).align_right(3).align_right(4);
     for node in &status.nodes {
-        let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".into());
         let mark = if node.is_self { " (this node)" } else { "" };
         table.add_row([
             format!("{}{mark}", short_id(&node.node)),
@@ -96,9 +107,23 @@ fn node_table(status: &ClusterStatus) -> Table {
             or_dash(&node.peer_address),
             or_dash(&node.ingress_address),
             or_dash(&node.machine),
+            or_dash(&node.region),
         ]);
     }
     table
+}
+
+fn round_trip_table(status: &ClusterStatus) -> Table {
+    let mut table = Table::new(["between", "and", "round trip"]).align_right(2);
+    for pair in &status.round_trips {
+        let time = format!("{:.1} ms", pair.round_trip_us as f64 / 1e3);
+        table.add_row([or_dash(&pair.from), or_dash(&pair.to), time]);
+    }
+    table
+}
+
+fn or_dash(text: &Option<String>) -> String {
+    text.clone().unwrap_or_else(|| "-".into())
 }
 
 fn node_state(node: &ClusterNode) -> String {

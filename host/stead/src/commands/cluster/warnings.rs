@@ -1,15 +1,18 @@
 //! The problems of a cluster, and what operators can do about them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stead_api::{ClusterNode, ClusterStatus, NodeLiveness};
 use stead_model::{TimestampMs, format_timestamp};
-use stead_terminal::{Screen, format_count, short_id};
+use stead_terminal::{Screen, format_count, list_nodes, short_id};
 
 /// Prints a warning for each problem in the status.
 pub fn print_warnings(screen: &Screen, status: &ClusterStatus) {
     warn_of_few_replicas(screen, status);
     warn_of_shared_machines(screen, status);
+    warn_of_fatal_losses(screen, status);
+    warn_of_missing_regions(screen, status);
+    warn_of_round_trips(screen, status);
     warn_of_slow_handovers(screen, status);
     warn_of_node_problems(screen, status);
     warn_of_unreachable_nodes(screen, status);
@@ -40,6 +43,58 @@ fn warn_of_shared_machines(screen: &Screen, status: &ClusterStatus) {
              them; run nodes on more machines",
             majority.machine,
             format_count(majority.partitions.len() as u64)
+        ));
+    }
+}
+
+fn warn_of_fatal_losses(screen: &Screen, status: &ClusterStatus) {
+    for loss in &status.fatal_losses {
+        let kind = loss.kind.as_str();
+        screen.warning(format!(
+            "the cluster would not survive the loss of {kind} {:?}: {} partitions would stop",
+            loss.name,
+            format_count(loss.partitions.len() as u64)
+        ));
+    }
+    if let Some(loss) = status.fatal_losses.first() {
+        screen.note(format!(
+            "  unless replicas are still moving, add nodes in other {}s; each may have at most {} of the {} replicas",
+            loss.kind.as_str(),
+            (status.replicas_configured / 2).max(1),
+            status.replicas_configured
+        ));
+    }
+}
+
+fn warn_of_missing_regions(screen: &Screen, status: &ClusterStatus) {
+    // A node that doesn't report its round trip hasn't reported its region either.
+    let has_none = |node: &&ClusterNode| node.region.is_none() && node.round_trip_ms.is_some();
+    let mut without =
+        status.nodes.iter().filter(has_none).map(|node| node.node.as_str()).peekable();
+    if without.peek().is_some() && status.nodes.iter().any(|node| node.region.is_some()) {
+        screen.warning(format!(
+            "cluster.region is not set on {}; placement assumes that such a node fails alone",
+            list_nodes(without)
+        ));
+    }
+}
+
+fn warn_of_round_trips(screen: &Screen, status: &ClusterStatus) {
+    let settings: BTreeSet<u64> =
+        status.nodes.iter().filter_map(|node| node.round_trip_ms).collect();
+    let (Some(lowest), Some(highest)) = (settings.first(), settings.last()) else { return };
+    if status.round_trip_too_low {
+        let longest_us = status.round_trips.iter().map(|pair| pair.round_trip_us).max();
+        screen.warning(format!(
+            "cluster.round-trip is {lowest} ms, but round trips take up to {} ms; raise it on all nodes, or \
+             expect needless elections",
+            longest_us.unwrap_or_default().div_ceil(1_000)
+        ));
+    }
+    if lowest != highest {
+        screen.warning(format!(
+            "cluster.round-trip differs between the nodes, from {lowest} to {highest} ms; give all nodes the \
+             same value"
         ));
     }
 }
@@ -94,10 +149,24 @@ fn warn_of_unreachable_nodes(screen: &Screen, status: &ClusterStatus) {
     let can_replace =
         |node: &&ClusterNode| !is_unreachable(node) && !node.draining && !node.removed;
     let remaining = status.nodes.iter().filter(can_replace).count() as u64;
-    screen.note(match remaining < status.replicas_configured {
-        true => "  no other node can take these replicas: restart the node, or add another one",
-        false => "  unless it returns soon, its replicas are replaced on other nodes",
-    });
+    let is_away = |region: &&str| {
+        let mut nodes = status.nodes.iter().filter(|node| node.region.as_deref() == Some(region));
+        nodes.all(|node| node.liveness == NodeLiveness::Unreachable)
+    };
+    let regions = unreachable.iter().filter_map(|node| node.region.as_deref());
+    let away: BTreeSet<&str> = regions.filter(is_away).collect();
+    for region in &away {
+        screen.note(format!(
+            "  all of region {region:?} is away: its replicas are replaced after cluster.region-grace, unless \
+             that gives another region a majority"
+        ));
+    }
+    if remaining < status.replicas_configured {
+        screen
+            .note("  no other node can take these replicas: restart the node, or add another one");
+    } else if away.is_empty() {
+        screen.note("  unless it returns soon, its replicas are replaced on other nodes");
+    }
 }
 
 fn warn_of_lost_majorities(screen: &Screen, status: &ClusterStatus) {
