@@ -2,15 +2,18 @@
 //! find the nodes.
 
 use std::{
+    collections::BTreeSet,
     fs,
     net::SocketAddr,
     path::{Path, PathBuf},
 };
 
 use serde::{Deserialize, Serialize};
+use stead_model::Region;
 use stead_terminal::CliError;
 
 use crate::{
+    delays::Delays,
     node::LocalNode,
     ports,
     process::{Process, ProcessState},
@@ -32,6 +35,9 @@ pub struct LocalCluster {
     pub first_port: Option<u16>,
     /// The nodes, by number.
     pub nodes: Vec<LocalNode>,
+    /// The delays between regions, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delays: Option<Delays>,
     /// The `stead up` process that runs the nodes.
     pub supervisor: Option<Process>,
     /// Whether all partitions have had all replicas since the supervisor started.
@@ -72,7 +78,14 @@ pub fn discover_node() -> Result<Option<LocalNode>, CliError> {
 impl LocalCluster {
     /// Creates a cluster without nodes.
     pub fn new(partitions: u16) -> Self {
-        Self { partitions, first_port: None, nodes: Vec::new(), supervisor: None, ready: false }
+        Self {
+            partitions,
+            first_port: None,
+            nodes: Vec::new(),
+            delays: None,
+            supervisor: None,
+            ready: false,
+        }
     }
 
     /// Reads the file, if there is one.
@@ -130,7 +143,15 @@ impl LocalCluster {
         }
         let [ingress, admin, peers] = addresses;
         let name = (self.nodes.len() + 1).to_string();
-        self.nodes.push(LocalNode { name, id: None, ingress, admin, peers, process: None });
+        self.nodes.push(LocalNode {
+            name,
+            id: None,
+            region: None,
+            ingress,
+            admin,
+            peers,
+            process: None,
+        });
         Ok(preferred.into_iter().filter(|address| !addresses.contains(address)).collect())
     }
 
@@ -141,6 +162,29 @@ impl LocalCluster {
             [node.ingress, node.admin, node.peers] = ports::preferred_addresses(first_port, index)?;
         }
         Ok(())
+    }
+
+    /// The regions that have nodes.
+    pub fn regions(&self) -> BTreeSet<&Region> {
+        self.nodes.iter().filter_map(|node| node.region.as_ref()).collect()
+    }
+
+    /// The nodes of a region.
+    pub fn nodes_in<'a>(&'a self, region: &'a Region) -> impl Iterator<Item = &'a LocalNode> {
+        self.nodes.iter().filter(move |node| node.region.as_ref() == Some(region))
+    }
+
+    /// Finds a region by its name.
+    pub fn find_region(&self, name: &str) -> Result<&Region, CliError> {
+        let regions = self.regions();
+        regions.iter().copied().find(|region| region.as_str() == name).ok_or_else(|| {
+            let known: Vec<&str> = regions.iter().map(|region| region.as_str()).collect();
+            let hint = match known.is_empty() {
+                true => "it has no regions; `stead up --regions eu,us,asia` sets some".to_owned(),
+                false => format!("its regions are {}", known.join(", ")),
+            };
+            CliError::usage(format!("the local cluster has no region {name:?}")).hint(hint)
+        })
     }
 
     /// The node with this number.
@@ -195,6 +239,17 @@ mod tests {
         assert!(LocalCluster::load_running(directory.path()).is_err(), "no `stead up` runs");
         fs::write(directory.path().join(FILE), b"{").expect("written");
         assert!(LocalCluster::load(directory.path()).is_err());
+    }
+
+    #[test]
+    fn file_of_an_earlier_version_is_loaded() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let file = r#"{"partitions": 12, "supervisor": null, "ready": false, "nodes": [
+            {"name": "1", "id": null, "process": null,
+             "ingress": "127.0.0.1:8080", "admin": "127.0.0.1:8081", "peers": "127.0.0.1:8082"}]}"#;
+        fs::write(directory.path().join(FILE), file).expect("written");
+        let cluster = LocalCluster::load(directory.path()).expect("read").expect("a cluster");
+        assert_eq!((cluster.nodes.len(), cluster.regions().len(), &cluster.delays), (1, 0, &None));
     }
 
     #[test]

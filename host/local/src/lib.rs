@@ -6,6 +6,8 @@
 #![forbid(unsafe_code)]
 
 mod cluster_file;
+mod delays;
+mod layout;
 mod node;
 mod ports;
 mod process;
@@ -13,6 +15,8 @@ mod start_request;
 mod supervisor;
 
 pub use cluster_file::{LocalCluster, default_directory, discover_node};
+pub use delays::Delays;
+pub use layout::Layout;
 pub use node::LocalNode;
 pub use process::{Process, ProcessState};
 pub use start_request::{is_start_requested, request_start};

@@ -9,6 +9,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use stead_client::Client;
+use stead_model::Region;
 use stead_terminal::short_id;
 
 use crate::process::{Process, ProcessState};
@@ -26,6 +27,9 @@ pub struct LocalNode {
     pub name: String,
     /// The node id. Unknown until the node has started once.
     pub id: Option<String>,
+    /// The region, if the cluster has regions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub region: Option<Region>,
     /// The address of the ingress.
     pub ingress: SocketAddr,
     /// The address of the admin API.

@@ -11,15 +11,13 @@ use std::{
 };
 
 use rustix::process::Signal;
-use stead_model::PartitionCount;
 use stead_terminal::CliError;
 
 use crate::{
-    LocalCluster, LocalNode, Process, ProcessState, ports, start_request::take_start_request,
+    Delays, Layout, LocalCluster, LocalNode, Process, ProcessState, ports,
+    start_request::take_start_request,
 };
 
-const NODES_DEFAULT: usize = 3;
-const NODES_MAX: usize = 16;
 /// How long a node may take to stop before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -51,13 +49,10 @@ pub struct ExitedNode {
 }
 
 impl Supervisor {
-    /// Locks a directory and creates a cluster in it, or opens the existing one. The existing
-    /// one may grow, but not shrink. Starts no node yet.
+    /// Locks a directory and creates a cluster in it, or opens the existing one. Starts no node yet.
     pub fn open(
         directory: &Path,
-        nodes: Option<usize>,
-        partitions: Option<u16>,
-        first_port: Option<u16>,
+        layout: &Layout,
         settings: Vec<String>,
     ) -> Result<Self, CliError> {
         fs::create_dir_all(directory)
@@ -65,38 +60,9 @@ impl Supervisor {
         let directory = fs::canonicalize(directory)
             .map_err(|error| CliError::file("open", directory, &error))?;
         let lock = lock(&directory)?;
-        let mut cluster = match (LocalCluster::load(&directory)?, partitions) {
-            (Some(cluster), Some(partitions)) if cluster.partitions != partitions => {
-                return Err(CliError::usage(format!(
-                    "the cluster in {} has {} partitions, which can't be changed",
-                    directory.display(),
-                    cluster.partitions
-                ))
-                .hint("omit --partitions, or create another cluster with --data"));
-            }
-            (Some(cluster), _) => cluster,
-            (None, partitions) => {
-                LocalCluster::new(partitions.unwrap_or(PartitionCount::default().get()))
-            }
-        };
-        let existing = cluster.nodes.len();
-        let nodes = Self::node_count(&directory, nodes)?;
-        if nodes < existing.max(1) || nodes > NODES_MAX {
-            return Err(CliError::usage(format!(
-                "--nodes must be from {} to {NODES_MAX} for the cluster in {}",
-                existing.max(1),
-                directory.display()
-            ))
-            .hint("a local cluster can't shrink; `stead node drain` empties a node"));
-        }
-        cluster.nodes.iter().for_each(wait_for_earlier_process);
-        if let Some(first_port) = first_port {
-            cluster.set_first_port(first_port)?;
-        }
-        let mut busy_addresses = Vec::new();
-        while cluster.nodes.len() < nodes {
-            busy_addresses.extend(cluster.add_node()?);
-        }
+        let saved = LocalCluster::load(&directory)?;
+        saved.iter().flat_map(|cluster| &cluster.nodes).for_each(wait_for_earlier_process);
+        let (mut cluster, busy_addresses) = layout.apply(saved, &directory)?;
         // Before the file is saved, so that a busy port changes nothing.
         cluster.nodes.iter().try_for_each(|node| ports::check_free(node.addresses()))?;
         cluster.ready = false;
@@ -114,14 +80,6 @@ impl Supervisor {
             busy_addresses,
             _lock: lock,
         })
-    }
-
-    /// The number of nodes that the cluster in a directory will have, if the user asks for `nodes`.
-    pub fn node_count(directory: &Path, nodes: Option<usize>) -> Result<usize, CliError> {
-        // If the path is no directory, `open` says so.
-        let cluster = if directory.is_dir() { LocalCluster::load(directory)? } else { None };
-        let existing = cluster.map_or(0, |cluster| cluster.nodes.len());
-        Ok(nodes.unwrap_or(existing.max(NODES_DEFAULT)))
     }
 
     /// The cluster, as saved in its file.
@@ -189,7 +147,10 @@ impl Supervisor {
             format!("node.compile-cache={}", self.directory.join("compiled").display()),
             format!("memory.nodes={}", self.cluster.nodes.len()),
         ];
-        for setting in cluster_settings.iter().chain(&self.settings) {
+        let region = node.region.as_ref().map(|region| format!("cluster.region={region}"));
+        let delays = self.cluster.delays.as_ref().map(Delays::settings).transpose()?;
+        let region_settings = region.iter().chain(delays.iter().flatten());
+        for setting in cluster_settings.iter().chain(region_settings).chain(&self.settings) {
             command.arg("--set").arg(setting);
         }
         // In a process group of its own, a node doesn't get Ctrl-C. This process gets it and
@@ -340,8 +301,8 @@ mod tests {
     fn nodes_share_the_memory_unless_the_user_decides() {
         let directory = tempfile::tempdir().expect("a directory");
         let set = vec!["memory.nodes=1".to_owned()];
-        let supervisor =
-            Supervisor::open(directory.path(), Some(4), None, None, set).expect("opened");
+        let layout = Layout { nodes: Some(4), ..Layout::default() };
+        let supervisor = Supervisor::open(directory.path(), &layout, set).expect("opened");
         let node = supervisor.cluster().nodes.first().expect("four nodes");
         let command = supervisor.node_command(node).expect("a command");
         let arguments: Vec<_> = command.get_args().filter_map(|text| text.to_str()).collect();

@@ -7,13 +7,15 @@ mod target;
 use std::path::PathBuf;
 
 use serde_json::json;
-use stead_local::{LocalCluster, LocalNode, default_directory};
+use stead_local::{LocalCluster, default_directory};
 use stead_terminal::{CliError, Screen};
+
+use self::processes::ProcessFault;
 
 /// Inject faults into the cluster that `stead up` runs.
 ///
 /// NODE is a number, the start of a node's id, or an address. `leader-of TYPE/ID` selects
-/// the node that runs an entity.
+/// the node that runs an entity, and `region NAME` all nodes of a region.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -29,15 +31,15 @@ pub struct Args {
 /// The faults, and how to end them.
 #[derive(Debug, clap::Subcommand)]
 enum ChaosCommand {
-    /// Kill a node (SIGKILL)
+    /// Kill a node or region (SIGKILL)
     Kill(target::Target),
-    /// Pause a node (SIGSTOP)
+    /// Pause a node or region (SIGSTOP)
     Pause(target::Target),
-    /// Resume a paused node (SIGCONT)
+    /// Resume a paused node or region (SIGCONT)
     Resume(target::Target),
-    /// Start a node that has exited
+    /// Start a node or region that has exited
     Restart(target::Target),
-    /// Kill a node and delete its data
+    /// Kill a node or region and delete its data
     LoseDisk(target::Target),
     Partition(network::Partition),
     /// End all network partitions
@@ -59,27 +61,17 @@ struct ChaosReport {
     text: String,
 }
 
-impl ChaosReport {
-    /// Reports what happened to one node, as the end of a sentence.
-    fn of_node(node: &LocalNode, event: &str) -> Self {
-        Self { nodes: vec![node.name.clone()], text: format!("{} {event}", node.label()) }
-    }
-}
-
 /// Injects the fault and prints what was done.
 pub async fn run(args: &Args) -> Result<(), CliError> {
     let directory = args.data.clone().unwrap_or_else(default_directory);
     let cluster = LocalCluster::load_running(&directory)?;
+    let inject = |fault, target| processes::inject(fault, target, &cluster, &directory);
     let report = match &args.command {
-        ChaosCommand::Kill(target) => processes::kill(target.resolve(&cluster).await?),
-        ChaosCommand::Pause(target) => processes::pause(target.resolve(&cluster).await?),
-        ChaosCommand::Resume(target) => processes::resume(target.resolve(&cluster).await?),
-        ChaosCommand::Restart(target) => {
-            processes::restart(&directory, target.resolve(&cluster).await?).await
-        }
-        ChaosCommand::LoseDisk(target) => {
-            processes::lose_disk(&directory, target.resolve(&cluster).await?).await
-        }
+        ChaosCommand::Kill(target) => inject(ProcessFault::Kill, target).await,
+        ChaosCommand::Pause(target) => inject(ProcessFault::Pause, target).await,
+        ChaosCommand::Resume(target) => inject(ProcessFault::Resume, target).await,
+        ChaosCommand::Restart(target) => inject(ProcessFault::Restart, target).await,
+        ChaosCommand::LoseDisk(target) => inject(ProcessFault::LoseDisk, target).await,
         ChaosCommand::Partition(partition) => network::partition(&cluster, partition).await,
         ChaosCommand::Heal => network::heal(&cluster).await,
     }?;

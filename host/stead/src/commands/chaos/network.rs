@@ -9,24 +9,24 @@ use stead_client::Request;
 use stead_local::{LocalCluster, LocalNode, ProcessState};
 use stead_terminal::{CliError, ExitCode, list_nodes};
 
-use super::ChaosReport;
+use super::{
+    ChaosReport,
+    target::{REGION, find_node},
+};
 
-/// Cut nodes off from all other nodes.
+/// Cut nodes or regions off from all other nodes.
 ///
 /// `stead chaos heal` reconnects them.
 #[derive(Debug, clap::Args)]
 pub struct Partition {
-    /// Nodes to cut off from all others; they still reach each other
-    #[arg(value_name = "NODE", required = true)]
+    /// Nodes to cut off from all others, or `region` and its name; they still reach each other
+    #[arg(value_name = "NODE | region NAME", required = true)]
     nodes: Vec<String>,
 }
 
 /// Cuts nodes off from all others.
 pub async fn partition(cluster: &LocalCluster, args: &Partition) -> Result<ChaosReport, CliError> {
-    let mut isolated = BTreeSet::new();
-    for name in &args.nodes {
-        isolated.insert(cluster.find_node(name)?.name.clone());
-    }
+    let isolated = select(cluster, &args.nodes)?;
     let (inside, outside): (Vec<&LocalNode>, Vec<&LocalNode>) =
         cluster.nodes.iter().partition(|node| isolated.contains(&node.name));
     if outside.is_empty() {
@@ -47,6 +47,23 @@ pub async fn partition(cluster: &LocalCluster, args: &Partition) -> Result<Chaos
         list_nodes(outside.iter().map(|node| node.name.as_str()))
     );
     Ok(ChaosReport { nodes: isolated.into_iter().collect(), text })
+}
+
+/// The numbers of the nodes that the words select.
+fn select(cluster: &LocalCluster, words: &[String]) -> Result<BTreeSet<String>, CliError> {
+    let (mut selected, mut words) = (Vec::new(), words.iter());
+    while let Some(word) = words.next() {
+        if word != REGION {
+            selected.push(find_node(cluster, word)?);
+            continue;
+        }
+        let name = words.next().ok_or_else(|| {
+            CliError::usage("expected the name of a region after `region`")
+                .hint("example: `stead chaos partition region eu`")
+        })?;
+        selected.extend(cluster.nodes_in(cluster.find_region(name)?));
+    }
+    Ok(selected.into_iter().map(|node| node.name.clone()).collect())
 }
 
 /// Reconnects all nodes.

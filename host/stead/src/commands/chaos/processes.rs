@@ -1,4 +1,4 @@
-//! Faults of a node's process and disk.
+//! Faults of the processes and disks of nodes.
 
 use std::{
     path::Path,
@@ -8,9 +8,12 @@ use std::{
 use rustix::process::Signal;
 use stead_client::Request;
 use stead_local::{LocalCluster, LocalNode, ProcessState, is_start_requested, request_start};
-use stead_terminal::{CliError, ExitCode};
+use stead_terminal::{CliError, ExitCode, list_nodes};
 
-use super::ChaosReport;
+use super::{
+    ChaosReport,
+    target::{Selection, Target},
+};
 
 /// How long a killed process may take to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -18,29 +21,96 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Kills a node.
-pub fn kill(node: &LocalNode) -> Result<ChaosReport, CliError> {
+/// What happens to a node's process.
+#[derive(Debug, Clone, Copy)]
+pub enum ProcessFault {
+    Kill,
+    Pause,
+    Resume,
+    Restart,
+    LoseDisk,
+}
+
+/// Injects a fault into a node, or into all nodes of a region at the same time.
+pub async fn inject(
+    fault: ProcessFault,
+    target: &Target,
+    cluster: &LocalCluster,
+    directory: &Path,
+) -> Result<ChaosReport, CliError> {
+    let (nodes, subject) = match target.resolve(cluster).await? {
+        Selection::Node(node) => (vec![node], node.label()),
+        Selection::Region(region) => {
+            let mut nodes: Vec<&LocalNode> = cluster.nodes_in(region).collect();
+            // If the fault applies to no node, the error of the first node says why.
+            if nodes.iter().any(|node| fault.applies_to(node.state())) {
+                nodes.retain(|node| fault.applies_to(node.state()));
+            }
+            let names = list_nodes(nodes.iter().map(|node| node.name.as_str()));
+            (nodes, format!("region {region} ({names})"))
+        }
+    };
+    let results = futures::future::join_all(nodes.iter().map(|node| fault.apply(node, directory)));
+    results.await.into_iter().collect::<Result<(), _>>()?;
+    let nodes = nodes.iter().map(|node| node.name.clone()).collect();
+    Ok(ChaosReport { nodes, text: format!("{subject} {}", fault.describe()) })
+}
+
+impl ProcessFault {
+    fn applies_to(self, state: ProcessState) -> bool {
+        match self {
+            Self::Kill | Self::Pause => state != ProcessState::Exited,
+            Self::Resume => state == ProcessState::Paused,
+            Self::Restart => state == ProcessState::Exited,
+            Self::LoseDisk => true,
+        }
+    }
+
+    async fn apply(self, node: &LocalNode, directory: &Path) -> Result<(), CliError> {
+        match self {
+            Self::Kill => kill(node).await,
+            Self::Pause => send_signal(node, Signal::STOP),
+            Self::Resume => resume(node),
+            Self::Restart => restart(directory, node).await,
+            Self::LoseDisk => lose_disk(directory, node).await,
+        }
+    }
+
+    /// What has happened, as the end of a sentence.
+    fn describe(self) -> &'static str {
+        match self {
+            Self::Kill => "was killed; `stead chaos restart` starts it again",
+            Self::Pause => "is paused; `stead chaos resume` resumes it",
+            Self::Resume | Self::Restart => "is running again",
+            Self::LoseDisk => {
+                "was killed and its data deleted; `stead chaos restart` starts it as a new node"
+            }
+        }
+    }
+}
+
+/// Kills a node, and waits until it has exited. Before that, a restart would skip the node.
+async fn kill(node: &LocalNode) -> Result<(), CliError> {
     send_signal(node, Signal::KILL)?;
-    Ok(ChaosReport::of_node(node, "was killed; `stead chaos restart` starts it again"))
+    let deadline = Instant::now() + EXIT_TIMEOUT;
+    while node.state() != ProcessState::Exited {
+        if Instant::now() >= deadline {
+            return Err(CliError::failed(format!("{} did not exit", node.label())));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
-/// Pauses a node.
-pub fn pause(node: &LocalNode) -> Result<ChaosReport, CliError> {
-    send_signal(node, Signal::STOP)?;
-    Ok(ChaosReport::of_node(node, "is paused; `stead chaos resume` resumes it"))
-}
-
-/// Resumes a paused node.
-pub fn resume(node: &LocalNode) -> Result<ChaosReport, CliError> {
+fn resume(node: &LocalNode) -> Result<(), CliError> {
     if node.state() == ProcessState::Running {
         return Err(CliError::usage(format!("{} is not paused", node.label())));
     }
-    send_signal(node, Signal::CONT)?;
-    Ok(ChaosReport::of_node(node, "is running again"))
+    send_signal(node, Signal::CONT)
 }
 
 /// Has `stead up` start a node, and waits until it is ready.
-pub async fn restart(directory: &Path, node: &LocalNode) -> Result<ChaosReport, CliError> {
+async fn restart(directory: &Path, node: &LocalNode) -> Result<(), CliError> {
     if node.state() != ProcessState::Exited {
         return Err(CliError::usage(format!("{} is still running", node.label()))
             .hint("`stead chaos kill` kills it"));
@@ -53,7 +123,7 @@ pub async fn restart(directory: &Path, node: &LocalNode) -> Result<ChaosReport, 
         if !is_start_requested(directory, node) {
             let ready = Request::get("/readyz");
             match node.admin_client().send("checking readiness", ready).await {
-                Ok(_) => return Ok(ChaosReport::of_node(node, "is running again")),
+                Ok(_) => return Ok(()),
                 Err(error) => hints = error.hints,
             }
             let cluster = LocalCluster::load_running(directory)?;
@@ -77,25 +147,16 @@ fn start_error(directory: &Path, node: &LocalNode, problem: &str) -> CliError {
 }
 
 /// Kills a node and deletes its data.
-pub async fn lose_disk(directory: &Path, node: &LocalNode) -> Result<ChaosReport, CliError> {
+async fn lose_disk(directory: &Path, node: &LocalNode) -> Result<(), CliError> {
     if node.state() != ProcessState::Exited {
-        send_signal(node, Signal::KILL)?;
-    }
-    let deadline = Instant::now() + EXIT_TIMEOUT;
-    while node.state() != ProcessState::Exited {
-        if Instant::now() >= deadline {
-            return Err(CliError::failed(format!("{} did not exit", node.label())));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        kill(node).await?;
     }
     let data = node.data_directory(directory);
     match std::fs::remove_dir_all(&data) {
-        Ok(()) => {}
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-        Err(error) => return Err(CliError::file("delete", &data, &error)),
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(CliError::file("delete", &data, &error)),
     }
-    let event = "was killed and its data deleted; `stead chaos restart` starts it as a new node";
-    Ok(ChaosReport::of_node(node, event))
 }
 
 fn send_signal(node: &LocalNode, signal: Signal) -> Result<(), CliError> {

@@ -1,33 +1,57 @@
-//! Selects the node for a fault.
+//! Selects the nodes for a fault.
 
 use stead_api::ClusterStatus;
 use stead_client::Request;
 use stead_local::{LocalCluster, LocalNode, ProcessState};
-use stead_model::PartitionCount;
+use stead_model::{PartitionCount, Region};
 use stead_terminal::{CliError, ExitCode};
 
 use crate::arguments;
 
 const LEADER_OF: &str = "leader-of";
+/// The word before the name of a region.
+pub const REGION: &str = "region";
 
-/// The node for a fault.
+/// The nodes for a fault.
 #[derive(Debug, clap::Args)]
 pub struct Target {
-    /// The node, or `leader-of` and an entity
-    #[arg(value_name = "NODE | leader-of TYPE/ID", required = true, num_args = 1..=2)]
+    /// The node, `leader-of` and an entity, or `region` and its name
+    #[arg(value_name = "NODE | leader-of TYPE/ID | region NAME", required = true, num_args = 1..=2)]
     words: Vec<String>,
 }
 
+/// What a target has selected.
+pub enum Selection<'a> {
+    Node(&'a LocalNode),
+    Region(&'a Region),
+}
+
 impl Target {
-    /// Finds the selected node.
-    pub async fn resolve<'a>(&self, cluster: &'a LocalCluster) -> Result<&'a LocalNode, CliError> {
+    /// Finds the selected node or region.
+    pub async fn resolve<'a>(&self, cluster: &'a LocalCluster) -> Result<Selection<'a>, CliError> {
         match self.words.as_slice() {
-            [leader_of, address] if leader_of == LEADER_OF => find_leader(cluster, address).await,
-            [name] if name != LEADER_OF => cluster.find_node(name),
-            _ => Err(CliError::usage("expected NODE or leader-of TYPE/ID")
-                .hint("examples: `stead chaos kill 2`, `stead chaos kill leader-of cart/42`")),
+            [word, address] if word == LEADER_OF => {
+                find_leader(cluster, address).await.map(Selection::Node)
+            }
+            [word, name] if word == REGION => cluster.find_region(name).map(Selection::Region),
+            [name] if name != LEADER_OF && name != REGION => {
+                find_node(cluster, name).map(Selection::Node)
+            }
+            _ => Err(CliError::usage("expected NODE or leader-of TYPE/ID, or region NAME").hint(
+                "examples: `stead chaos kill 2`, `stead chaos kill leader-of cart/42`, \
+                 `stead chaos kill region eu`",
+            )),
         }
     }
+}
+
+/// Finds a node. The name of a region is refused, because it could also be the start of an id.
+pub fn find_node<'a>(cluster: &'a LocalCluster, name: &str) -> Result<&'a LocalNode, CliError> {
+    if cluster.node_by_number(name).is_none() && cluster.find_region(name).is_ok() {
+        return Err(CliError::usage(format!("{name} is a region, not a node"))
+            .hint(format!("`{REGION} {name}` selects all its nodes")));
+    }
+    cluster.find_node(name)
 }
 
 async fn find_leader<'a>(

@@ -10,9 +10,9 @@ use std::{
 use serde_json::json;
 use stead_api::{ClusterStatus, NodeStatus};
 use stead_client::Request;
-use stead_config::{ConfigSources, NodeConfig, Override};
-use stead_local::{LocalNode, Supervisor, default_directory};
-use stead_model::{TimestampMs, format_timestamp};
+use stead_config::{ConfigSources, NodeConfig, Override, duration};
+use stead_local::{Delays, Layout, LocalNode, Supervisor, default_directory};
+use stead_model::{Region, TimestampMs, format_timestamp};
 use stead_server::{Shutdown, check_memory};
 use stead_terminal::{CliError, Screen, Table, count_bar, describe_busy_port, short_id, spinner};
 
@@ -23,6 +23,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const READY_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long to wait until all partitions have all replicas.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(300);
+/// Nodes learn each other's regions a moment after the cluster is created, and replicas may then
+/// move again. So a cluster with regions is ready only when none has moved for this long.
+const REGIONS_REST_TIME: Duration = Duration::from_secs(2);
 
 /// Run a cluster of several nodes on this machine.
 ///
@@ -31,7 +34,7 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(300);
 /// working directory use this cluster; `stead chaos` injects faults into it.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Number of nodes [default: 3, or as many as the cluster has]
+    /// Number of nodes [default: 3, or as many as the cluster has or --regions lists]
     #[arg(long, value_name = "COUNT")]
     nodes: Option<usize>,
     /// Directory for data and logs [env: STEAD_UP_DIR] [default: .stead-up]
@@ -43,6 +46,15 @@ pub struct Args {
     /// First port of node 1, which takes three; each further node begins 10 higher [default: 8080, or free ports]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
+    /// Regions of the nodes, in turn: eu,us,asia. Repeat a name to give a region more nodes
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    regions: Vec<Region>,
+    /// Delay the links between regions: 80ms, or for each pair, eu:us=80ms,eu:asia=150ms,us:asia=120ms. The cluster keeps the delay until 0ms ends it
+    #[arg(long, value_name = "TIMES", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    round_trip: Option<String>,
+    /// Vary each round trip between regions by up to this time
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    jitter: Option<Duration>,
     /// Any setting for all nodes, as section.key=value; can be repeated
     #[arg(long, value_name = "SETTING")]
     set: Vec<String>,
@@ -51,15 +63,28 @@ pub struct Args {
     pub json: bool,
 }
 
+impl Args {
+    fn layout(&self) -> Layout {
+        Layout {
+            nodes: self.nodes,
+            partitions: self.partitions,
+            first_port: self.port,
+            regions: self.regions.clone(),
+            round_trips: self.round_trip.clone(),
+            jitter: self.jitter,
+        }
+    }
+}
+
 /// Runs the cluster until SIGTERM or SIGINT, then stops its nodes.
 pub async fn run(args: &Args) -> Result<(), CliError> {
     let screen = Screen::new(args.json);
     let shutdown = Shutdown::on_signals()?;
     let directory = args.data.clone().unwrap_or_else(default_directory);
+    let layout = args.layout();
     // Before the cluster is created, because it can't shrink afterwards.
-    check_memory_settings(args, Supervisor::node_count(&directory, args.nodes)?, &screen)?;
-    let supervisor =
-        Supervisor::open(&directory, args.nodes, args.partitions, args.port, args.set.clone())?;
+    check_memory_settings(args, layout.node_count(&directory)?, &screen)?;
+    let supervisor = Supervisor::open(&directory, &layout, args.set.clone())?;
     for address in supervisor.busy_addresses() {
         let busy = describe_busy_port(*address);
         screen.warning(format_args!("{busy}; using a free port instead; --port chooses others"));
@@ -188,10 +213,14 @@ impl Up {
         let progress = count_bar(&self.screen, 0, "creating replicas");
         let deadline = Instant::now() + REPLICATION_TIMEOUT;
         let nodes = self.supervisor.cluster().nodes.len();
+        let has_regions = !self.supervisor.cluster().regions().is_empty();
+        let mut last_change = Instant::now();
         loop {
             self.check_all_running()?;
             if let Some(status) = self.cluster_status().await {
-                if is_fully_replicated(&status, nodes) {
+                if !is_fully_replicated(&status, nodes, has_regions) {
+                    last_change = Instant::now();
+                } else if !has_regions || last_change.elapsed() >= REGIONS_REST_TIME {
                     return Ok(());
                 }
                 show_progress(&progress, &status);
@@ -245,22 +274,31 @@ impl Up {
                 "nodes": cluster.nodes,
             }));
         }
-        let mut table =
-            Table::new(["node", "id", "ingress", "admin", "peers", "pid"]).align_right(5);
+        let last_region = cluster.nodes.last().and_then(|node| node.region.as_ref());
+        let columns = ["node", "id", "ingress", "admin", "peers", "pid"];
+        let columns = columns.into_iter().chain(last_region.map(|_| "region"));
+        let mut table = Table::with_columns(columns.map(str::to_uppercase)).align_right(5);
         for node in &cluster.nodes {
-            table.add_row([
+            let cells = [
                 node.name.clone(),
                 node.id.as_deref().map_or("-", short_id).to_owned(),
                 format!("http://{}", node.ingress),
                 format!("http://{}", node.admin),
                 node.peers.to_string(),
                 node.process.map_or_else(|| "-".into(), |process| process.pid.to_string()),
-            ]);
+            ];
+            table.add_cells(cells.into_iter().chain(node.region.as_ref().map(Region::to_string)));
         }
         self.screen.table(&table)?;
         let directory = self.supervisor.directory().display();
         self.note(&format!("data and logs: {directory}; Ctrl-C stops the cluster"));
-        self.note("try `stead deploy`, then `stead chaos kill 2`");
+        if let Some(Delays { round_trips, jitter_ms }) = &cluster.delays {
+            self.note(&format!(
+                "round trips between regions: {round_trips}; jitter: {jitter_ms}ms"
+            ));
+        }
+        let target = last_region.map_or_else(|| "2".to_owned(), |name| format!("region {name}"));
+        self.note(&format!("try `stead deploy`, then `stead chaos kill {target}`"));
         Ok(())
     }
 

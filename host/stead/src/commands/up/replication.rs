@@ -1,6 +1,6 @@
 //! Progress of the initial replication of a cluster.
 
-use stead_api::{ClusterStatus, NodeLiveness};
+use stead_api::{ClusterPartition, ClusterStatus, NodeLiveness};
 use stead_terminal::Progress;
 
 /// The cluster counts as balanced up to this difference in the number of leaders per node.
@@ -15,8 +15,8 @@ pub fn show_progress(progress: &Progress, status: &ClusterStatus) {
     progress.set_position(existing, status.partitions.len() as u64 * replicas);
 }
 
-/// Whether all partitions have all replicas, and leaders are spread evenly over nodes.
-pub fn is_fully_replicated(status: &ClusterStatus, nodes: usize) -> bool {
+/// Whether all partitions have all replicas, and their leaders are where they stay.
+pub fn is_fully_replicated(status: &ClusterStatus, nodes: usize, has_regions: bool) -> bool {
     let leaders: Vec<u64> = status
         .nodes
         .iter()
@@ -24,11 +24,12 @@ pub fn is_fully_replicated(status: &ClusterStatus, nodes: usize) -> bool {
         .map(|node| node.leader_count)
         .collect();
     let draining = status.nodes.iter().filter(|node| node.draining).count();
-    let is_balanced = leaders
-        .iter()
-        .max()
-        .zip(leaders.iter().min())
-        .is_some_and(|(max, min)| max - min <= LEADERS_DIFFERENCE_MAX);
+    let is_balanced = match has_regions {
+        // Nodes outside a preferred region lead nothing.
+        true => status.partitions.iter().rev().skip(1).all(has_reached_target),
+        false => (leaders.iter().max().zip(leaders.iter().min()))
+            .is_some_and(|(max, min)| max - min <= LEADERS_DIFFERENCE_MAX),
+    };
     let all_voters = status.partitions.iter().all(|partition| {
         partition.voters.len() as u64 == status.replicas_target && !partition.is_reconfiguring
     });
@@ -40,4 +41,9 @@ pub fn is_fully_replicated(status: &ClusterStatus, nodes: usize) -> bool {
         && all_voters
         && !has_learners
         && status.under_replicated + status.leaderless + status.reconfiguring == 0
+}
+
+fn has_reached_target(partition: &ClusterPartition) -> bool {
+    let placement = partition.placement.as_ref();
+    placement.is_some_and(|target| target.progress.is_none() && target.leader == partition.leader)
 }
