@@ -2,20 +2,20 @@
 //! request id until it gets a response. It changes the node only after a failure.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
-use stead_api::CallError;
+use stead_api::{CallError, Freshness};
 use stead_model::{Address, Attempt, Command, Origin, Query, Random, RequestId, SequenceNumber};
 use tokio::time::Instant;
 
 use crate::{
     faults::{Fault, Faults},
+    layout::MachineId,
     machine::Machine,
-    network::MachineId,
     node::Node,
     properties::{Observation, Properties},
     test_entity::{QUERY, TRAP, TYPE},
@@ -45,6 +45,16 @@ pub struct Operation {
     pub request_id: Option<RequestId>,
     /// The client chose no request id, so it can't retry the command.
     pub is_sent_once: bool,
+    /// Set for a query that any replica may answer.
+    pub local_read: Option<LocalRead>,
+}
+
+/// What a client asks of a local read.
+#[derive(Debug, Clone, Default)]
+pub struct LocalRead {
+    pub freshness: Freshness,
+    /// The command whose sequence number is in `freshness`.
+    pub written: Option<RequestId>,
 }
 
 impl Operation {
@@ -74,8 +84,8 @@ pub enum OperationResult {
     },
     /// The entity's state, in the reply to a query, a rejection, or an unrecorded reply.
     State(String),
-    /// The outcome is unknown, and the client doesn't retry.
-    Unknown,
+    /// The entity's state, in the reply to a local read.
+    LocalState { state: String, staleness: Option<Duration> },
 }
 
 impl OperationResult {
@@ -94,6 +104,14 @@ type Response = Result<OperationResult, CallError>;
 /// The responses that arrived: the client, the attempt and the response.
 type Responses = Arc<Mutex<Vec<(usize, u64, Response)>>>;
 
+/// Who has sent an attempt, where and when.
+#[derive(Clone, Copy)]
+struct SentAttempt {
+    client: usize,
+    machine: MachineId,
+    sent_at: u64,
+}
+
 enum ClientState {
     /// The next operation starts at `until`.
     Idle {
@@ -107,6 +125,7 @@ enum ClientState {
     /// The client waits for a response. The attempt times out at `until`.
     Waiting {
         machine: MachineId,
+        sent_at: u64,
         until: u64,
         operation: Operation,
     },
@@ -118,6 +137,8 @@ pub struct Clients {
     states: Vec<ClientState>,
     /// The number of each client's last attempt.
     attempts: Vec<u64>,
+    /// The number from which the present clients count their attempts.
+    first_attempt: u64,
     /// The machine to which each client is connected. So some clients keep reading from a leader that
     /// is cut off from the other nodes.
     connections: BTreeMap<usize, MachineId>,
@@ -125,30 +146,48 @@ pub struct Clients {
     entities: Vec<Address>,
     responses: Responses,
     last_id: u64,
+    has_local_reads: bool,
+    /// The reads with which clients check their last commands.
+    read_backs: BTreeMap<usize, (Address, LocalRead)>,
     faults: Faults,
     /// Clients start no new operations.
     pub is_stopping: bool,
-    /// Commands whose recorded outcome was returned.
+    /// The machines to which no client connects.
+    pub avoided: BTreeSet<MachineId>,
+    /// Commands whose recorded outcome was returned, except those that a forced promotion may have lost.
     pub acknowledged: Vec<Operation>,
     /// The number of operations with a response.
     pub completed: u64,
+    /// How many of them were local reads that no leader has confirmed.
+    pub local_reads: u64,
     /// The number of attempts without a response.
     pub retries: u64,
 }
 
 impl Clients {
     /// Creates clients that share some entities.
-    pub fn new(mut random: Random, clients: usize, entities: u64, faults: Faults) -> Self {
+    pub fn new(
+        mut random: Random,
+        clients: usize,
+        entities: u64,
+        has_local_reads: bool,
+        faults: Faults,
+    ) -> Self {
         let entities = (0..entities).map(|id| format!("{TYPE}/e{id}").parse().expect("an address"));
         let states = (0..clients).map(|_| ClientState::Idle { until: random.below(500) });
         Self {
             states: states.collect(),
             attempts: vec![0; clients],
+            first_attempt: 0,
             connections: BTreeMap::new(),
             entities: entities.collect(),
             random,
             responses: Responses::default(),
             last_id: 0,
+            has_local_reads,
+            read_backs: BTreeMap::new(),
+            avoided: BTreeSet::new(),
+            local_reads: 0,
             faults,
             is_stopping: false,
             acknowledged: Vec::new(),
@@ -192,16 +231,42 @@ impl Clients {
             body: format!("w{id}"),
             request_id,
             is_sent_once,
+            local_read: None,
+        }
+    }
+
+    fn new_local_read(&mut self, address: Address, read: LocalRead) -> Operation {
+        Operation { local_read: Some(read), ..self.new_operation(address, "", false) }
+    }
+
+    /// A bound that isn't met sends the query to the leader, and the client away from a node that is cut off. So each
+    /// reader keeps to one range of bounds.
+    fn draw_freshness(&mut self, client: usize) -> Freshness {
+        let bounds_ms = if (client / 3).is_multiple_of(2) { 300..4_000 } else { 0..500 };
+        let bound = Duration::from_millis(self.random.within(bounds_ms));
+        Freshness {
+            staleness_max: (!self.random.one_in(3)).then_some(bound),
+            ..Freshness::default()
         }
     }
 
     /// The next operation of a client. Every third client only reads one entity, again and again. A
     /// client that also writes waits for a response as soon as its node is cut off from the others, so
-    /// it would not notice stale reads.
+    /// it would not notice stale reads. In a run with local reads, these clients make them.
     fn next_operation(&mut self, client: usize) -> Operation {
+        if let Some((address, read)) = self.read_backs.remove(&client) {
+            // Another node is less likely to have the command already.
+            self.connections.remove(&client);
+            return self.new_local_read(address, read);
+        }
         if client % 3 == 2 {
             let address = self.entities.iter().cycle().nth(client / 3).cloned();
-            return self.new_operation(address.expect("there are entities"), "", false);
+            let address = address.expect("there are entities");
+            if !self.has_local_reads {
+                return self.new_operation(address, "", false);
+            }
+            let freshness = self.draw_freshness(client);
+            return self.new_local_read(address, LocalRead { freshness, written: None });
         }
         let address = self.random.choose(&self.entities).cloned().expect("there are entities");
         let name = match self.random.below(24) {
@@ -226,17 +291,27 @@ impl Clients {
     /// Replaces the clients by two for each entity: one writes, one reads. After the faults have
     /// healed, all of them must succeed.
     pub fn start_final_operations(&mut self, now: u64) {
-        // Late responses to earlier attempts must not match.
-        let attempt = self.attempts.iter().max().copied().unwrap_or(0) + 1_000_000;
-        self.states.clear();
-        self.attempts.clear();
+        let mut operations = Vec::new();
         for address in self.entities.clone() {
-            for name in ["put", ""] {
-                let operation = self.new_operation(address.clone(), name, false);
-                self.states.push(ClientState::Retrying { at: now, operation });
-                self.attempts.push(attempt);
-            }
+            operations
+                .extend(["put", ""].map(|name| self.new_operation(address.clone(), name, false)));
         }
+        self.replace_clients(now, operations);
+    }
+
+    /// Replaces the clients by one for each entity, which accepts any staleness.
+    pub fn start_final_local_reads(&mut self, now: u64, entities: Vec<Address>) {
+        let read = |address| self.new_local_read(address, LocalRead::default());
+        let operations = entities.into_iter().map(read).collect();
+        self.replace_clients(now, operations);
+    }
+
+    fn replace_clients(&mut self, now: u64, operations: Vec<Operation>) {
+        // Late responses to earlier attempts must not match.
+        self.first_attempt += 1_000_000;
+        self.attempts = vec![self.first_attempt; operations.len()];
+        let start = |operation| ClientState::Retrying { at: now, operation };
+        self.states = operations.into_iter().map(start).collect();
     }
 
     /// Handles responses and time-outs, and starts the attempts that are due.
@@ -268,12 +343,12 @@ impl Clients {
                     let operation = operation.clone();
                     self.start_attempt(now, client, operation, machines, properties);
                 }
-                ClientState::Waiting { machine, until, operation } => {
+                ClientState::Waiting { machine, until, operation, .. } => {
                     // A crash closes the client's connection.
                     let is_up = machines.get(*machine).is_some_and(|m| m.running.is_some());
                     if *until <= now || !is_up {
                         let operation = operation.clone();
-                        self.retry(now, client, operation, properties);
+                        self.retry(now, client, operation);
                     }
                 }
                 ClientState::Idle { .. } | ClientState::Retrying { .. } | ClientState::Finished => {
@@ -295,26 +370,31 @@ impl Clients {
         response: Response,
         properties: &mut Properties,
     ) {
-        let Some(ClientState::Waiting { operation, .. }) = self.states.get(client) else { return };
-        let operation = operation.clone();
+        let Some(ClientState::Waiting { operation, machine, sent_at, .. }) =
+            self.states.get(client)
+        else {
+            return;
+        };
+        let (operation, machine, sent_at) = (operation.clone(), *machine, *sent_at);
+        let attempt = SentAttempt { client, machine, sent_at };
         if let Err(error) = &response {
-            properties.observe(&Observation::Failed { operation: &operation, error });
+            properties.observe(machine, &Observation::Failed { operation: &operation, error });
             if let CallError::MailboxFull { .. } = error {
                 self.faults.count(Fault::MailboxFull);
             }
         }
         match response {
-            Ok(result) => self.complete(now, client, &operation, result, properties),
+            Ok(result) => self.complete(now, attempt, &operation, &result, properties),
             Err(CallError::Rejected(rejection)) if rejection.code == PURGED => {
-                self.complete(now, client, &operation, OperationResult::Unknown, properties);
+                self.rest(now, client);
             }
             // As if the rejection had not arrived.
             Err(CallError::Rejected(_)) if !operation.is_sent_once && self.random.one_in(2) => {
-                self.retry(now, client, operation, properties);
+                self.retry(now, client, operation);
             }
             Err(CallError::Rejected(rejection)) => {
                 let result = OperationResult::State(rejection.message);
-                self.complete(now, client, &operation, result, properties);
+                self.complete(now, attempt, &operation, &result, properties);
             }
             Err(CallError::Guest { .. }) => {
                 if &*operation.name == TRAP {
@@ -322,7 +402,7 @@ impl Clients {
                 } else {
                     properties.fail("a trap fails only its own call", format!("{operation:?}"));
                 }
-                self.complete(now, client, &operation, OperationResult::Unknown, properties);
+                self.rest(now, client);
             }
             // The type may not be deployed yet, or not on the node that responded.
             Err(
@@ -332,8 +412,9 @@ impl Clients {
                 | CallError::LeadersCrashed { .. }
                 | CallError::MailboxFull { .. }
                 | CallError::DeadlinePassed
+                | CallError::NotPrimary { .. }
                 | CallError::DiskFull { .. },
-            ) => self.retry(now, client, operation, properties),
+            ) => self.retry(now, client, operation),
             Err(
                 error @ (CallError::UnknownOperation { .. }
                 | CallError::KeyReused(_)
@@ -343,7 +424,7 @@ impl Clients {
             ) => {
                 properties
                     .fail("no call has an unexpected error", format!("{operation:?}: {error}"));
-                self.complete(now, client, &operation, OperationResult::Unknown, properties);
+                self.rest(now, client);
             }
         }
     }
@@ -351,36 +432,69 @@ impl Clients {
     fn complete(
         &mut self,
         now: u64,
-        client: usize,
+        SentAttempt { client, machine, sent_at }: SentAttempt,
         operation: &Operation,
-        result: OperationResult,
+        result: &OperationResult,
         properties: &mut Properties,
     ) {
-        if result != OperationResult::Unknown {
-            self.completed += 1;
-            properties.observe(&Observation::Completed { operation, result: &result });
+        self.completed += 1;
+        properties.observe(machine, &Observation::Completed { operation, result });
+        self.rest(now, client);
+        match result {
+            OperationResult::Recorded { sequence, .. } => {
+                let observation =
+                    Observation::Acknowledged { operation, machine, sent_at, at: now };
+                properties.observe(machine, &observation);
+                if !properties.is_abandoned(machine) {
+                    self.acknowledged.push(operation.clone());
+                }
+                // A command without events has no number of its own.
+                if self.has_local_reads && &*operation.name != "look" && self.random.one_in(4) {
+                    self.read_back(now, client, operation, *sequence);
+                }
+            }
+            OperationResult::LocalState { state, staleness } => {
+                let staleness = *staleness;
+                self.local_reads += u64::from(staleness != Some(Duration::ZERO));
+                let observation = Observation::ReadLocally { operation, sent_at, state, staleness };
+                properties.observe(machine, &observation);
+            }
+            OperationResult::State(_) => {}
         }
-        if result.recorded_reply().is_some() {
-            self.acknowledged.push(operation.clone());
-        }
+    }
+
+    /// Lets a client read its own write at once.
+    fn read_back(
+        &mut self,
+        now: u64,
+        client: usize,
+        command: &Operation,
+        sequence: SequenceNumber,
+    ) {
+        let freshness = Freshness {
+            staleness_max: None,
+            sequence_min: sequence,
+            is_after_deletion: matches!(&*command.name, "end" | "purge"),
+        };
+        let read = LocalRead { freshness, written: command.request_id.clone() };
+        self.read_backs.insert(client, (command.address.clone(), read));
+        self.set_state(client, ClientState::Idle { until: now });
+    }
+
+    /// Ends a client's operation, with or without a result.
+    fn rest(&mut self, now: u64, client: usize) {
         let until = now + 1 + self.random.below(60);
         self.set_state(client, ClientState::Idle { until });
     }
 
-    fn retry(
-        &mut self,
-        now: u64,
-        client: usize,
-        operation: Operation,
-        properties: &mut Properties,
-    ) {
+    fn retry(&mut self, now: u64, client: usize, operation: Operation) {
         self.retries += 1;
         self.connections.remove(&client);
         if let Some(attempt) = self.attempts.get_mut(client) {
             *attempt += 1;
         }
         if operation.is_sent_once {
-            return self.complete(now, client, &operation, OperationResult::Unknown, properties);
+            return self.rest(now, client);
         }
         let at = now + self.random.below(RETRY_DELAY_MS_MAX);
         self.set_state(client, ClientState::Retrying { at, operation });
@@ -397,6 +511,7 @@ impl Clients {
         let up = machines
             .iter()
             .enumerate()
+            .filter(|(id, _)| !self.avoided.contains(id))
             .filter_map(|(id, machine)| Some((id, machine.running.as_ref()?)));
         let up: Vec<_> = up.collect();
         let connected = self.connections.get(&client);
@@ -411,7 +526,7 @@ impl Clients {
             let now = running.node.clock.now();
             operation.request_id = Some(RequestId::generate(now, random));
         }
-        properties.observe(&Observation::Started { operation: &operation });
+        properties.observe(*machine, &Observation::Started { operation: &operation });
         let timeout_ms = self.random.within(500..6_000);
         let Some(attempt) = self.attempts.get_mut(client) else { return };
         *attempt += 1;
@@ -423,7 +538,8 @@ impl Clients {
             responses.push((client, attempt, response));
         });
         let until = now + timeout_ms + RESPONSE_GRACE_MS;
-        self.set_state(client, ClientState::Waiting { machine: *machine, until, operation });
+        let waiting = ClientState::Waiting { machine: *machine, sent_at: now, until, operation };
+        self.set_state(client, waiting);
     }
 }
 
@@ -431,12 +547,24 @@ impl Clients {
 async fn call(node: &Node, operation: Operation, timeout: Duration) -> Response {
     let (deadline, is_recorded) = (Instant::now() + timeout, operation.is_recorded());
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    let Operation { address, name, body, request_id, is_sent_once: is_first_attempt, .. } =
-        operation;
+    let Operation {
+        address,
+        name,
+        body,
+        request_id,
+        is_sent_once: is_first_attempt,
+        local_read,
+        ..
+    } = operation;
     let Some(request_id) = request_id else {
         let query =
             Query { address, name: QUERY.into(), body: Default::default(), principal: None };
-        return Ok(OperationResult::State(text(node.core.query(query, deadline).await?)));
+        let Some(LocalRead { freshness, .. }) = local_read else {
+            return Ok(OperationResult::State(text(node.core.query(query, deadline).await?)));
+        };
+        let reply = node.core.local_query(query, freshness, deadline).await?;
+        let state = reply.result.map_or_else(|rejection| rejection.message, text);
+        return Ok(OperationResult::LocalState { state, staleness: reply.staleness });
     };
     let body = body.into();
     let command = Command {

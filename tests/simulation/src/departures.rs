@@ -10,7 +10,8 @@ use stead_node::TypeCatalog as _;
 use tokio::sync::oneshot;
 
 use crate::{
-    network::{Conditions, MachineId},
+    layout::{MachineId, Scenario},
+    network::Conditions,
     operator::Operator,
     trace::Trace,
     world::World,
@@ -59,7 +60,7 @@ struct Orchestrator {
 pub fn run_departures(seed: u64, mode: HandoverMode, has_volumes: bool) -> Departures {
     stead_consensus::seed_rng(seed);
     let mut random = Random::new(seed);
-    let mut world = World::new(None, Trace::new(false), &mut random);
+    let mut world = World::new(Scenario::OneRoom, None, Trace::new(false), &mut random);
     world.handover = HandoverOptions { mode, timeout: HANDOVER_TIMEOUT, transfer_rate: 1 << 20 };
     world.create_cluster(&mut random);
     world

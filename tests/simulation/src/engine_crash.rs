@@ -7,7 +7,7 @@ use stead_model::{Attempt, Command, Origin, Random, RequestId};
 use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
-    network::MachineId,
+    layout::{MachineId, Scenario},
     test_entity::{PANIC, TYPE},
     trace::Trace,
     world::World,
@@ -20,7 +20,7 @@ const RESPONSE_MS_MAX: u64 = 20_000;
 fn replicated_cluster(seed: u64) -> World {
     stead_consensus::seed_rng(seed);
     let mut random = Random::new(seed);
-    let mut world = World::new(None, Trace::new(false), &mut random);
+    let mut world = World::new(Scenario::OneRoom, None, Trace::new(false), &mut random);
     world.clients.is_stopping = true;
     world.create_cluster(&mut random);
     world.run_until("a type is deployed", |world| world.operator.changes() > 0, |_| String::new());

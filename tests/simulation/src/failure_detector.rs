@@ -1,15 +1,19 @@
 //! The simulated failure detector, in place of SWIM. Its reports are late, and sometimes wrong.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use stead_api::NodeLiveness;
 use stead_cluster::KnownNode;
-use stead_model::{NodeId, Random};
+use stead_model::{NodeId, Random, Region};
 
 use crate::{
     faults::{Fault, Faults},
+    layout::{Layout, MachineId},
     machine::Machine,
-    network::{MachineId, Network},
+    network::Network,
     trace::Trace,
 };
 
@@ -18,6 +22,7 @@ const POLL_INTERVAL_MS: u64 = 20;
 
 /// Reports the liveness of nodes to the other nodes.
 pub struct FailureDetector {
+    layout: Layout,
     random: Random,
     faults: Faults,
     /// All nodes that ever existed, and their machines.
@@ -32,8 +37,9 @@ pub struct FailureDetector {
 
 impl FailureDetector {
     /// Creates a detector that knows no nodes.
-    pub fn new(random: Random, faults: Faults) -> Self {
+    pub fn new(layout: Layout, random: Random, faults: Faults) -> Self {
         Self {
+            layout,
             random,
             faults,
             nodes: BTreeMap::new(),
@@ -50,6 +56,11 @@ impl FailureDetector {
         self.reported.retain(|(at, _), _| *at != machine);
         self.due.retain(|(at, _), _| *at != machine);
         self.next_poll = 0;
+    }
+
+    /// Machines start a new cluster, which never hears of their earlier nodes.
+    pub fn forget_nodes_on(&mut self, machines: &Range<MachineId>) {
+        self.nodes.retain(|_, at| !machines.contains(at));
     }
 
     /// Polls at the next tick.
@@ -85,7 +96,13 @@ impl FailureDetector {
                 node.liveness.set_reachable(other, is_alive);
             });
             node.consensus.set_liveness(other, is_alive);
+            node.consensus.set_regions(self.regions());
         }
+    }
+
+    fn regions(&self) -> BTreeMap<NodeId, Region> {
+        let region = |at: &MachineId| self.layout.region(self.layout.site_of(*at));
+        self.nodes.iter().filter_map(|(node, at)| Some((*node, region(at)?))).collect()
     }
 
     /// The nodes that were reported to a machine's node, and itself.
@@ -112,7 +129,8 @@ impl FailureDetector {
         let nodes: Vec<_> = self.nodes.iter().map(|(node, at)| (*node, *at)).collect();
         for at in (0..machines.len()).filter(|at| is_up(*at)) {
             for (node, machine) in &nodes {
-                if *machine == at && responding.contains(node) {
+                let is_own = *machine == at && responding.contains(node);
+                if is_own || !self.layout.is_same_cluster(at, *machine) {
                     continue;
                 }
                 let connected = |a, b| network.reaches(a, b) && network.reaches(b, a);
@@ -120,7 +138,9 @@ impl FailureDetector {
                 // SWIM also probes through other nodes.
                 let is_reached = is_direct
                     || (0..machines.len())
-                        .filter(|between| is_up(*between))
+                        .filter(|between| {
+                            is_up(*between) && self.layout.is_same_cluster(at, *between)
+                        })
                         .any(|between| connected(at, between) && connected(between, *machine));
                 let mut is_alive = responding.contains(node) && is_reached;
                 let mut delay = match (is_alive, is_direct) {
@@ -132,6 +152,7 @@ impl FailureDetector {
                     (false, false) if self.random.one_in(3) => self.random.within(200..6_000),
                     (false, false) => self.random.within(200..1_500),
                 };
+                delay += self.layout.delay_ms(*machine, at, &mut self.random);
                 if self.reported.get(&(at, *node)) == Some(&is_alive) {
                     self.due.remove(&(at, *node));
                     if self.is_reliable || !self.random.one_in(1_500) {

@@ -44,6 +44,10 @@ faults! {
     OneWayPartition = "network partitions, one way",
     /// Two groups were connected by one machine only.
     BridgedPartition = "network partitions, bridged",
+    /// A data centre was cut off from all others.
+    SiteCut = "data centres cut off",
+    /// All machines of a data centre lost power.
+    SiteCrash = "data centres crashed",
     /// A machine lost power, and unsynced writes may be lost.
     PowerLoss = "power losses",
     /// A machine lost power in the middle of a write.
@@ -82,6 +86,14 @@ faults! {
     QuorumLoss = "majorities lost permanently",
     /// A node returned after its replicas had been replaced, while the new replicas were absent.
     OutdatedSurvivor = "outdated nodes survived alone",
+    /// A standby and its primary changed their roles.
+    Switchover = "switchovers",
+    /// A switchover failed after it had begun, or its node crashed.
+    InterruptedSwitchover = "switchovers interrupted",
+    /// A standby was promoted by force.
+    ForcedPromotion = "forced promotions",
+    /// A forced promotion lost an acknowledged command.
+    LostCommand = "commands lost by promotions",
 }
 
 /// Counts the faults. Clones share the counters.

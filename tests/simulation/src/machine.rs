@@ -1,9 +1,11 @@
 //! A simulated machine: its disks, its clock and its node.
 
-use stead_journal::disk::sim::SimDisk;
-use stead_model::{NodeId, Random};
+use std::sync::Arc;
 
-use crate::{catalog::ComponentDisk, clock::MachineClock, node::RunningNode};
+use stead_journal::disk::sim::SimDisk;
+use stead_model::{ClusterId, NodeId, Random};
+
+use crate::{catalog::ComponentDisk, clock::MachineClock, node::RunningNode, role_disk::RoleDisk};
 
 /// A simulated machine.
 pub struct Machine {
@@ -11,6 +13,14 @@ pub struct Machine {
     pub disk: SimDisk,
     /// The stored components.
     pub components: ComponentDisk,
+    /// The stored role in a pair of clusters.
+    pub role_disk: Arc<RoleDisk>,
+    /// The cluster that the node joins.
+    pub cluster: ClusterId,
+    /// Whether the node makes its cluster a standby.
+    pub creates_standby: bool,
+    /// How often a node was started.
+    pub starts: u64,
     /// The wall clock.
     pub clock: MachineClock,
     /// The node, if it runs.
@@ -35,10 +45,14 @@ pub struct Machine {
 
 impl Machine {
     /// A machine with an empty disk, whose node doesn't run.
-    pub fn new(clock: MachineClock, random: Random) -> Self {
+    pub fn new(cluster: ClusterId, clock: MachineClock, random: Random) -> Self {
         Self {
             disk: SimDisk::new(),
             components: ComponentDisk::default(),
+            role_disk: Arc::default(),
+            cluster,
+            creates_standby: false,
+            starts: 0,
             clock,
             running: None,
             node: None,

@@ -3,7 +3,7 @@
 use std::{process::ExitCode, time::Instant};
 
 use clap::Parser;
-use stead_simulation::{PlantedBug, RunOptions, find_bug, run as run_seed, soak};
+use stead_simulation::{PlantedBug, RunOptions, Scenario, find_bug, run as run_seed, soak};
 
 /// Simulates whole clusters with faults, from seeds.
 #[derive(Parser)]
@@ -20,6 +20,9 @@ struct Arguments {
     /// Run a single seed, and print the end of its trace.
     #[arg(long, env = "STEAD_SEED")]
     seed: Option<u64>,
+    /// Give all seeds this scenario.
+    #[arg(long)]
+    scenario: Option<Scenario>,
     /// Print the whole trace.
     #[arg(long)]
     trace: bool,
@@ -52,14 +55,15 @@ fn main() -> ExitCode {
         },
     };
     match arguments.seed {
-        Some(seed) => single(seed, bugs.first().copied(), arguments.trace),
+        Some(seed) => single(seed, bugs.first().copied(), &arguments),
         None if bugs.is_empty() => many(&arguments),
         None => find_bugs(&bugs, &arguments),
     }
 }
 
-fn single(seed: u64, planted_bug: Option<PlantedBug>, keep_trace: bool) -> ExitCode {
-    let report = run_seed(RunOptions { seed, planted_bug, keep_trace });
+fn single(seed: u64, planted_bug: Option<PlantedBug>, arguments: &Arguments) -> ExitCode {
+    let (scenario, keep_trace) = (arguments.scenario, arguments.trace);
+    let report = run_seed(RunOptions { seed, scenario, planted_bug, keep_trace });
     for line in &report.log {
         println!("{line}");
     }
@@ -79,7 +83,7 @@ fn single(seed: u64, planted_bug: Option<PlantedBug>, keep_trace: bool) -> ExitC
 fn many(arguments: &Arguments) -> ExitCode {
     let started_at = Instant::now();
     let seeds = arguments.from..arguments.from.saturating_add(arguments.seeds);
-    let totals = soak(seeds, arguments.threads, |report, totals| {
+    let totals = soak(seeds, arguments.scenario, arguments.threads, |report, totals| {
         if let Some((property, violation)) = &report.violation {
             println!("seed {}: {property}: {violation}", report.seed);
         }

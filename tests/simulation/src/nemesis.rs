@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use stead_journal::disk::sim::{SimDisk, UnsyncedWrites};
+use stead_journal::disk::sim::UnsyncedWrites;
 use stead_model::{NodeId, PartitionId, Random};
 
 use crate::{
-    catalog::ComponentDisk,
     faults::Fault,
-    network::{Conditions, MachineId},
+    layout::{MachineId, Scenario, Site},
+    network::Conditions,
+    pair::RoleChange,
     planted_bug::PlantedBug,
     world::World,
 };
@@ -44,7 +45,19 @@ const KINDS: [Fault; 23] = [
     Fault::FailedDisk,
 ];
 
-/// A scheduled action that ends a fault.
+/// Further kinds in a run with several data centres.
+const SITE_KINDS: [Fault; 4] = [Fault::SiteCut, Fault::SiteCut, Fault::SiteCut, Fault::SiteCrash];
+/// The kinds that strike in the middle of a switchover or a promotion.
+const INTERRUPTIONS: [Fault; 6] = [
+    Fault::PowerLoss,
+    Fault::PowerLoss,
+    Fault::Kill,
+    Fault::Pause,
+    Fault::SiteCut,
+    Fault::SiteCrash,
+];
+
+/// A scheduled action. Most end a fault.
 enum Repair {
     /// Restores cut directions.
     Connect(Vec<(MachineId, MachineId)>),
@@ -57,6 +70,10 @@ enum Repair {
     Restore(MachineId),
     /// Transfers a partition back to its earlier leader.
     TransferBack(PartitionId, NodeId),
+    /// Promotes the standby, or switches over to it.
+    ChangeRoles(RoleChange),
+    /// Injects a fault while roles are changing.
+    Interrupt,
 }
 
 /// Injects faults.
@@ -71,20 +88,47 @@ pub struct Nemesis {
     kinds: Vec<Fault>,
     /// The first fault that impairs a node is the last, and isn't repaired.
     has_lasting_fault: bool,
+    /// What the operator does with a standby in this run, and when next.
+    role_changes: &'static [RoleChange],
+    next_role_change_at: u64,
 }
 
 impl Nemesis {
     /// Creates a nemesis with random kinds and a random rate of faults. A planted bug may choose the kinds.
-    pub fn new(mut random: Random, planted_bug: Option<PlantedBug>) -> Self {
+    pub fn new(mut random: Random, scenario: Scenario, planted_bug: Option<PlantedBug>) -> Self {
         let pause_ms_max = random.within(150..2_500);
         // The cluster is created first.
         let next_at = random.within(500..2_500);
         let kinds = match planted_bug.and_then(PlantedBug::revealed_by) {
             Some(kinds) => kinds.to_vec(),
-            None => KINDS.into_iter().filter(|_| random.one_in(3)).collect(),
+            None => {
+                let mut kinds: Vec<_> = KINDS.into_iter().filter(|_| random.one_in(3)).collect();
+                let has_sites = scenario != Scenario::OneRoom;
+                kinds.extend(SITE_KINDS.into_iter().filter(|_| has_sites && random.one_in(2)));
+                kinds
+            }
         };
+        let role_changes: &[RoleChange] = match random.below(4) {
+            _ if scenario != Scenario::Standby => &[],
+            _ if planted_bug.is_some() => &[RoleChange::Switchover],
+            0 => &[RoleChange::Forced],
+            1 => &[RoleChange::Switchover, RoleChange::Forced],
+            2 => &[RoleChange::Switchover, RoleChange::Switchover, RoleChange::Forced],
+            _ => &[RoleChange::Switchover],
+        };
+        // The standby copies the primary first.
+        let next_role_change_at = random.within(2_500..6_000);
         let has_lasting_fault = planted_bug.is_some_and(PlantedBug::needs_lasting_fault);
-        Self { next_at, random, pause_ms_max, repairs: Vec::new(), kinds, has_lasting_fault }
+        Self {
+            next_at,
+            random,
+            pause_ms_max,
+            repairs: Vec::new(),
+            kinds,
+            has_lasting_fault,
+            role_changes,
+            next_role_change_at,
+        }
     }
 
     /// Runs the repairs that are due, and injects the next fault when it is due.
@@ -100,7 +144,44 @@ impl Nemesis {
         }
         if self.next_at <= now {
             self.next_at = now + 1 + self.random.below(self.pause_ms_max);
-            self.inject(world);
+            if let Some(kind) = self.random.choose(&self.kinds).copied() {
+                self.inject(world, kind);
+            }
+        }
+        if self.next_role_change_at <= now {
+            self.next_role_change_at = now + self.random.within(300..4_000);
+            self.plan_role_change(world);
+        }
+    }
+
+    fn plan_role_change(&mut self, world: &mut World) {
+        let Some(drawn) = self.random.choose(self.role_changes).copied() else { return };
+        let change = world.pair.interrupted.unwrap_or(drawn);
+        if world.properties.is_forked() && world.have_roles_settled() {
+            world.rebuild_standby(&mut self.random);
+        } else if world.may_change_roles(change) {
+            // Most forced promotions have a reason.
+            match self.random.below(4) {
+                _ if change == RoleChange::Switchover => {}
+                0 | 1 => self.cut_site(world, world.pair.primary),
+                2 => self.crash_site(world, world.pair.primary),
+                _ => {}
+            }
+            self.schedule(world, 1_000, Repair::ChangeRoles(change));
+        }
+    }
+
+    fn cut_site(&mut self, world: &mut World, site: Site) {
+        let cuts = world.cut_off(site);
+        self.schedule(world, 6_000, Repair::Connect(cuts));
+    }
+
+    fn crash_site(&mut self, world: &mut World, site: Site) {
+        world.black_out(site, &mut self.random);
+        let returns_at = world.now + self.random.below(5_000);
+        for machine in world.layout.machines_in(site) {
+            let start = Repair::Start { machine, keeps_disk: true };
+            self.repairs.push((returns_at + self.random.within(20..1_000), start));
         }
     }
 
@@ -114,6 +195,16 @@ impl Nemesis {
             }
             Repair::NormalConditions => world.network.set_conditions(Conditions::default()),
             Repair::TransferBack(partition, to) => self.transfer(world, partition, to),
+            Repair::ChangeRoles(change) => {
+                world.change_roles(change, &mut self.random);
+                if self.random.one_in(3) {
+                    self.schedule(world, 400, Repair::Interrupt);
+                }
+            }
+            Repair::Interrupt => {
+                let kind = self.random.choose(&INTERRUPTIONS).copied().unwrap_or(Fault::Kill);
+                self.inject(world, kind);
+            }
             Repair::Restore(machine) => {
                 if world.repair(machine) {
                     self.restart_later(world, machine);
@@ -126,11 +217,7 @@ impl Nemesis {
                 if !keeps_disk && world.can_lose_disk(machine) {
                     world.faults.count(Fault::DiskLoss);
                     world.trace.note(format_args!("m{machine} has lost its disk"));
-                    if let Some(state) = world.machines.get_mut(machine) {
-                        state.disk = SimDisk::new();
-                        state.components = ComponentDisk::default();
-                        world.lost_nodes.extend(state.node.take());
-                    }
+                    world.empty_disk(machine);
                 } else {
                     world.faults.count(Fault::Restart);
                 }
@@ -149,9 +236,8 @@ impl Nemesis {
         self.schedule(world, 2_500, Repair::Start { machine, keeps_disk });
     }
 
-    fn inject(&mut self, world: &mut World) {
+    fn inject(&mut self, world: &mut World, kind: Fault) {
         let Some(machine) = self.random.choose(&world.running_machines()).copied() else { return };
-        let Some(kind) = self.random.choose(&self.kinds).copied() else { return };
         match kind {
             Fault::PowerLoss => {
                 let unsynced = match self.random.below(4) {
@@ -181,6 +267,8 @@ impl Nemesis {
                 self.restart_later(world, machine);
             }
             Fault::SymmetricPartition => self.partition_network(world),
+            Fault::SiteCut => self.cut_site(world, world.layout.site_of(machine)),
+            Fault::SiteCrash => self.crash_site(world, world.layout.site_of(machine)),
             Fault::MessageDelayed => self.degrade_network(world),
             Fault::SlowDisk => {
                 world.faults.count(Fault::SlowDisk);
@@ -223,7 +311,7 @@ impl Nemesis {
                 world.fail_disk(machine, write_points, files);
                 self.schedule(world, 8_000, Repair::Restore(machine));
             }
-            other => unreachable!("{other} isn't in `KINDS`"),
+            other => unreachable!("{other} isn't in a list of kinds"),
         }
     }
 
@@ -297,7 +385,8 @@ impl Nemesis {
     }
 
     fn transfer_leadership(&mut self, world: &mut World) {
-        let nodes: Vec<NodeId> = world.machines.iter().filter_map(|machine| machine.node).collect();
+        let nodes: Vec<NodeId> =
+            world.primary_machines().iter().filter_map(|machine| machine.node).collect();
         let partitions: Vec<PartitionId> = world.count.all_and_metadata().collect();
         let (Some(&partition), Some(&to)) =
             (self.random.choose(&partitions), self.random.choose(&nodes))

@@ -1,4 +1,4 @@
-//! The simulated network, with message faults and network partitions.
+//! The simulated network, with latencies between sites, message faults and network partitions.
 //!
 //! Messages on one channel between two machines keep their order, unless reordering is injected.
 
@@ -18,11 +18,9 @@ use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
     faults::{Fault, Faults},
+    layout::{Layout, MachineId},
     trace::{Trace, hash},
 };
-
-/// The number of a machine. The node on it changes when its disk is lost.
-pub type MachineId = usize;
 
 /// The protocol of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +29,8 @@ pub enum Protocol {
     Raft,
     /// RPC requests of the cluster core. They arrive at most once.
     Rpc,
+    /// Messages to the other cluster of a pair. They may arrive twice.
+    Peer,
 }
 
 /// The content of a packet.
@@ -93,6 +93,7 @@ struct PendingCall {
 struct State {
     now: u64,
     random: Random,
+    layout: Layout,
     trace: Trace,
     faults: Faults,
     conditions: Conditions,
@@ -113,10 +114,11 @@ struct State {
 
 impl Network {
     /// Creates a network without nodes.
-    pub fn new(random: Random, trace: Trace, faults: Faults) -> Self {
+    pub fn new(layout: Layout, random: Random, trace: Trace, faults: Faults) -> Self {
         Self(Arc::new(Mutex::new(State {
             now: 0,
             random,
+            layout,
             trace,
             faults,
             conditions: Conditions::default(),
@@ -170,7 +172,7 @@ impl Network {
             .collect();
         for (call, to) in waiting {
             if state.random.one_in(2) && !state.is_cut(machine, to) {
-                let due = state.now + state.random.within(1..5);
+                let due = state.arrival(machine, to) + state.random.below(3);
                 let payload = Payload::Response(Delivery::Disconnected);
                 state.enqueue(due, Packet { from: machine, to, call, payload });
             }
@@ -180,6 +182,10 @@ impl Network {
     /// The machine of a node.
     pub fn machine_of(&self, node: NodeId) -> Option<MachineId> {
         self.state().nodes.get(&node).copied()
+    }
+
+    fn node_on(&self, machine: MachineId) -> Option<NodeId> {
+        self.state().nodes.iter().find(|(_, at)| **at == machine).map(|(node, _)| *node)
     }
 
     /// Cuts or restores the direction from one machine to another.
@@ -260,7 +266,7 @@ impl Network {
             }
             if state.down.contains(&to) {
                 if matches!(packet.payload, Payload::Request { .. }) && !state.is_cut(to, from) {
-                    let due = now + state.random.within(1..4);
+                    let due = state.arrival(to, from) + state.random.below(2);
                     let payload = Payload::Response(Delivery::Refused);
                     state.enqueue(due, Packet { from: to, to: from, call, payload });
                 }
@@ -292,6 +298,7 @@ impl Payload {
             Self::Response(Delivery::Response(message)) => (2, hash_of(message)),
             Self::Response(Delivery::Refused) => (3, 0),
             Self::Response(Delivery::Disconnected) => (4, 0),
+            Self::Request { protocol: Protocol::Peer, message, .. } => (5, hash_of(message)),
         }
     }
 }
@@ -299,6 +306,11 @@ impl Payload {
 impl State {
     fn is_cut(&self, from: MachineId, to: MachineId) -> bool {
         from != to && self.cuts.contains(&(from, to))
+    }
+
+    /// Draws when a message arrives that is sent now, and meets no fault.
+    fn arrival(&mut self, from: MachineId, to: MachineId) -> u64 {
+        self.now + 1 + self.random.below(2) + self.layout.delay_ms(from, to, &mut self.random)
     }
 
     fn enqueue(&mut self, due: u64, packet: Packet) {
@@ -315,7 +327,7 @@ impl State {
         if self.random.per_mille(lost) {
             return self.faults.count(Fault::MessageLost);
         }
-        let mut due = self.now + 1 + self.random.below(2);
+        let mut due = self.arrival(from, to);
         if self.random.per_mille(delayed) {
             self.faults.count(Fault::MessageDelayed);
             due += self.random.within(5..delay_ms_max.max(6));
@@ -327,8 +339,11 @@ impl State {
             due = due.max(*last);
             *last = due;
         }
-        let is_raft = matches!(packet.payload, Payload::Request { protocol: Protocol::Raft, .. });
-        if is_raft && self.random.per_mille(duplicated) {
+        let may_repeat = matches!(
+            packet.payload,
+            Payload::Request { protocol: Protocol::Raft | Protocol::Peer, .. }
+        );
+        if may_repeat && self.random.per_mille(duplicated) {
             self.faults.count(Fault::MessageDuplicated);
             let again = due + self.random.within(0..300);
             self.enqueue(again, packet.clone());
@@ -362,7 +377,18 @@ pub struct NetworkInterface {
 }
 
 impl NetworkInterface {
-    /// Sends a request. `None` if the receiver never existed.
+    /// Sends a message to a machine of the other cluster. `None` if it never had a node.
+    pub fn send_to_peer(
+        &self,
+        machine: MachineId,
+        message: Bytes,
+    ) -> Option<impl Future<Output = Delivery> + Send + 'static + use<>> {
+        let (from, to) = (*self.node.get()?, self.network.node_on(machine)?);
+        let payload = Payload::Request { protocol: Protocol::Peer, from, to, message };
+        Some(self.network.call(self.machine, machine, RPC_CHANNEL, payload))
+    }
+
+    /// Sends a request. `None` if the receiver never existed in this cluster.
     fn send(
         &self,
         to: NodeId,
@@ -371,6 +397,9 @@ impl NetworkInterface {
         message: Bytes,
     ) -> Option<impl Future<Output = Delivery> + Send + 'static + use<>> {
         let (from, machine) = (*self.node.get()?, self.network.machine_of(to)?);
+        if !self.network.state().layout.is_same_cluster(self.machine, machine) {
+            return None;
+        }
         let payload = Payload::Request { protocol, from, to, message };
         Some(self.network.call(self.machine, machine, channel, payload))
     }

@@ -8,14 +8,16 @@ use std::{
     time::Duration,
 };
 
+use futures::FutureExt as _;
 use stead_cluster::{
     Core, CoreOptions, EgressOptions, HandoverOptions, LivenessTable, NodeBlocklist, OwnDetails,
+    StandbyOptions, cluster_mode,
 };
-use stead_consensus::{
-    ClusterMode, Consensus, ConsensusEvents, DeferredProposal, SimulationOptions,
-};
+use stead_consensus::{Consensus, ConsensusEvents, DeferredProposal, SimulationOptions};
 use stead_journal::{JournalOptions, disk::sim::SimDisk};
-use stead_model::{LogIndex, NodeId, PartitionCount, PartitionId, Random, Term};
+use stead_model::{
+    ClusterId, LogIndex, NodeId, PartitionCount, PartitionId, Random, RoundTrip, Term,
+};
 use stead_node::{Clock, PartitionEvents, Partitions, TypeCatalog};
 use stead_partition::EngineConfig;
 use stead_placement::Settings;
@@ -26,8 +28,11 @@ use crate::{
     clock::MachineClock,
     guests::NativeGuests,
     journal_scheduler::{JournalExecutor, JournalScheduler},
-    network::{MachineId, Network, NetworkInterface},
+    layout::{Layout, MachineId},
+    network::{Network, NetworkInterface},
+    peer_link::SimulatedLink,
     planted_bug::PlantedBug,
+    role_disk::RoleDisk,
     trace::Trace,
 };
 
@@ -35,6 +40,8 @@ use crate::{
 const TURNS_MAX: u32 = 200;
 /// How often partitions are checked for time-outs and idle entities.
 const TICK_INTERVAL_MS: u64 = 50;
+/// The same between regions, where batches start at a fixed pace.
+const PACED_TICK_INTERVAL_MS: u64 = 4;
 
 /// The parts of a node that the rest of the simulation uses.
 pub struct Node {
@@ -54,6 +61,10 @@ pub struct Node {
     pub liveness: LivenessTable,
     /// The removed nodes.
     pub removed: NodeBlocklist,
+    /// The stored role in a pair of clusters.
+    pub role_disk: Arc<RoleDisk>,
+    /// Whether the node has taken up its role. Until then it accepts no connections.
+    joined: OnceLock<Result<(), String>>,
     /// The stopped replicas that were reported already.
     reported: Mutex<BTreeSet<PartitionId>>,
 }
@@ -62,6 +73,36 @@ impl Node {
     /// The node's id.
     pub fn id(&self) -> NodeId {
         self.consensus.node_id()
+    }
+
+    /// Whether the node has joined its cluster, and serves.
+    pub fn has_joined(&self) -> bool {
+        self.joined.get().is_some_and(Result::is_ok)
+    }
+
+    /// Why the node has failed to join its cluster.
+    pub fn join_error(&self) -> Option<String> {
+        self.joined.get()?.clone().err()
+    }
+
+    /// Takes up the stored role, and starts the node's tasks.
+    async fn join(self: Arc<Self>, cluster: ClusterId, creates_standby: bool) {
+        let core = &self.core;
+        // The role applies from the first poll on.
+        self.role_disk.mark_changed();
+        let mut result = core.standby.join(cluster).await;
+        if creates_standby && result.is_ok() {
+            result = core.standby.create().await;
+        }
+        let _ = self.joined.set(result.map_err(|error| format!("the node doesn't join: {error}")));
+        if !self.has_joined() {
+            return;
+        }
+        for task in core.tasks().into_iter().chain([core.standby.run()]) {
+            tokio::spawn(task);
+        }
+        tokio::spawn(core.follow_level().map(drop));
+        core.controller.run().await;
     }
 
     /// The replicas that have stopped since the last call, and why.
@@ -130,6 +171,10 @@ pub struct NodeOptions {
     pub machine: MachineId,
     pub disk: SimDisk,
     pub components: ComponentDisk,
+    pub role_disk: Arc<RoleDisk>,
+    pub cluster: ClusterId,
+    pub creates_standby: bool,
+    pub layout: Layout,
     pub count: PartitionCount,
     pub network: Network,
     pub clock: MachineClock,
@@ -150,6 +195,7 @@ pub struct RunningNode {
     scheduler: JournalScheduler,
     random: Random,
     next_tick: u64,
+    tick_interval_ms: u64,
     profile: NodeProfile,
     /// Proposals on their way to consensus, in order, and when each arrives.
     proposals: VecDeque<(u64, DeferredProposal)>,
@@ -170,8 +216,13 @@ fn journal_options(count: PartitionCount, planted_bug: Option<PlantedBug>) -> Jo
     }
 }
 
-fn engine_config(planted_bug: Option<PlantedBug>, profile: NodeProfile) -> EngineConfig {
+fn engine_config(
+    planted_bug: Option<PlantedBug>,
+    profile: NodeProfile,
+    round_trip: RoundTrip,
+) -> EngineConfig {
     EngineConfig {
+        round_trip,
         mailbox_max: 32,
         queued_max: profile.queued_max,
         batch_items_max: 8,
@@ -194,6 +245,8 @@ impl RunningNode {
     pub fn start(options: NodeOptions, now: u64) -> Result<Self, String> {
         let NodeOptions { machine, count, clock, trace, mut random, profile, planted_bug, .. } =
             options;
+        let (layout, role_disk) = (options.layout, options.role_disk);
+        let round_trip = layout.round_trip();
         let mut seed = [0; 32];
         random.fill(&mut seed);
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -212,7 +265,7 @@ impl RunningNode {
         let starting = Consensus::open_simulated(
             Arc::new(options.disk),
             journal_options(count, planted_bug),
-            ClusterMode::Clustered(Arc::new(interface.clone())),
+            cluster_mode(&*role_disk, Arc::new(interface.clone())).map_err(|e| e.to_string())?,
             Arc::new(TracedEvents { machine, trace, partitions: Arc::clone(&events) }),
             SimulationOptions {
                 executor: Arc::clone(&executor) as _,
@@ -233,13 +286,22 @@ impl RunningNode {
             let clock = clock.clone();
             Clock::new(move || clock.now())
         };
-        let config = engine_config(planted_bug, profile);
+        let config = engine_config(planted_bug, profile, round_trip);
         let partitions =
             Partitions::new(count, consensus.clone(), node_clock.clone(), &config, &events);
         let catalog = Arc::new(SimulatedCatalog::new(options.components, partitions.clone()));
         let removed = NodeBlocklist::default();
         let liveness = LivenessTable::new(consensus.node_id(), node_clock.clone(), removed.clone());
+        let peers = layout.peers_of(machine);
+        let link = (!peers.is_empty())
+            .then(|| Arc::new(SimulatedLink::new(interface.clone(), peers)) as _);
+        let site = layout.site_of(machine);
+        let ingress_url = link.is_some().then(|| format!("http://site-{site}.example"));
         let core = Core::new(CoreOptions {
+            region: layout.region(site),
+            round_trip,
+            standby: StandbyOptions { link, ingress_url, follows: options.creates_standby },
+            role_storage: Arc::clone(&role_disk) as _,
             level_max: stead_model::FormatLevel::LATEST,
             consensus: consensus.clone(),
             count,
@@ -256,18 +318,28 @@ impl RunningNode {
             egress: EgressOptions::default(),
             planted_bug: planted_bug.and_then(PlantedBug::of_cluster),
         });
-        for task in core.tasks() {
-            runtime.spawn(task);
-        }
-        let level = core.follow_level();
-        runtime.spawn(async move { _ = level.await });
-        let controller = Arc::clone(&core.controller);
-        runtime.spawn(async move { controller.run().await });
-        let reported = Mutex::default();
-        let node =
-            Node { machine, count, clock, consensus, core, catalog, liveness, removed, reported };
+        let (joined, reported) = Default::default();
+        let node = Arc::new(Node {
+            machine,
+            count,
+            clock,
+            consensus,
+            core,
+            catalog,
+            liveness,
+            removed,
+            role_disk,
+            joined,
+            reported,
+        });
+        runtime.spawn(Arc::clone(&node).join(options.cluster, options.creates_standby));
         Ok(Self {
-            node: Arc::new(node),
+            node,
+            tick_interval_ms: if round_trip.0.is_zero() {
+                TICK_INTERVAL_MS
+            } else {
+                PACED_TICK_INTERVAL_MS
+            },
             partitions,
             runtime,
             executor,
@@ -321,9 +393,15 @@ impl RunningNode {
         }
     }
 
+    /// Lets a millisecond pass on the node's monotonic clock, without running its tasks.
+    pub fn advance_clock(&self) {
+        // The first poll advances the clock; the second would yield to the tasks.
+        self.enter(|| tokio::time::advance(Duration::from_millis(1)).now_or_never());
+    }
+
     fn run_partitions(&mut self, now: u64) {
         if self.next_tick <= now {
-            self.next_tick = now + TICK_INTERVAL_MS;
+            self.next_tick = now + self.tick_interval_ms;
             self.partitions.tick();
         }
         for _ in 0..TURNS_MAX {

@@ -8,7 +8,7 @@ use std::{
 use stead_model::{Entry, EntryId, LogIndex, PartitionId};
 
 use crate::{
-    network::MachineId,
+    layout::MachineId,
     node::Node,
     properties::{Observation, Properties},
     trace::Trace,
@@ -24,15 +24,22 @@ struct LogPosition {
     committed: LogIndex,
 }
 
+/// Puts the committed entries of one history in order.
+#[derive(Default)]
+struct CommitOrder {
+    /// The last entry of each partition that was reported as committed.
+    committed: BTreeMap<PartitionId, LogIndex>,
+    /// Committed entries that wait for earlier ones.
+    pending: BTreeMap<(PartitionId, LogIndex), Arc<Entry>>,
+}
+
 /// Observes all nodes.
 #[derive(Default)]
 pub struct Observer {
     logs: BTreeMap<(MachineId, PartitionId), LogPosition>,
     stores: BTreeMap<(MachineId, PartitionId), EntryId>,
-    /// The last entry of each partition that was reported as committed.
-    committed: BTreeMap<PartitionId, LogIndex>,
-    /// Committed entries that wait for earlier ones.
-    pending: BTreeMap<(PartitionId, LogIndex), Arc<Entry>>,
+    surviving: CommitOrder,
+    abandoned: CommitOrder,
     /// The number of entries that were read.
     pub entries: u64,
     /// The number of stores that were compared.
@@ -46,14 +53,22 @@ impl Observer {
         self.stores.retain(|(at, _), _| *at != machine);
     }
 
-    /// Reads the new entries of a node's logs.
-    pub fn read_logs(&mut self, node: &Node, trace: &Trace, properties: &mut Properties) {
+    /// A forced promotion continues the logs after `base`.
+    pub fn fork(&mut self, base: BTreeMap<PartitionId, LogIndex>) {
+        let promoted = CommitOrder { committed: base, pending: BTreeMap::new() };
+        self.abandoned = std::mem::replace(&mut self.surviving, promoted);
+    }
+
+    /// Reads the new entries of a node's logs. Returns whether any log has changed.
+    pub fn read_logs(&mut self, node: &Node, trace: &Trace, properties: &mut Properties) -> bool {
+        let mut has_changed = false;
         for partition in node.count.all_and_metadata() {
             let state = node.consensus.journal().log(partition).state();
             let known = self.logs.entry((node.machine, partition)).or_default();
             if (state.last, state.committed) == (known.last, known.committed) {
                 continue;
             }
+            has_changed = true;
             let from = known.committed.next().max(state.purged_through.index.next());
             (known.last, known.committed) = (state.last, state.committed);
             trace.record(
@@ -70,38 +85,46 @@ impl Observer {
                 Ok(entries) => entries,
                 Err(error) => {
                     let machine = node.machine;
-                    properties.observe(&Observation::Failure { machine, error: &error });
+                    properties
+                        .observe(node.machine, &Observation::Failure { machine, error: &error });
                     continue;
                 }
             };
             for entry in &entries {
                 self.entries += 1;
-                properties.observe(&Observation::Logged { machine: node.machine, entry });
+                properties
+                    .observe(node.machine, &Observation::Logged { machine: node.machine, entry });
                 if entry.index <= state.committed {
-                    properties.observe(&Observation::CommittedOn { machine: node.machine, entry });
-                    self.commit(entry, properties);
+                    properties.observe(
+                        node.machine,
+                        &Observation::CommittedOn { machine: node.machine, entry },
+                    );
+                    self.commit(node.machine, entry, properties);
                 }
             }
         }
+        has_changed
     }
 
     /// Reports committed entries once, in the order of the log.
-    fn commit(&mut self, entry: &Arc<Entry>, properties: &mut Properties) {
+    fn commit(&mut self, machine: MachineId, entry: &Arc<Entry>, properties: &mut Properties) {
+        let is_abandoned = properties.is_abandoned(machine);
+        let order = if is_abandoned { &mut self.abandoned } else { &mut self.surviving };
         let partition = entry.partition;
-        let committed = self.committed.entry(partition).or_default();
+        let committed = order.committed.entry(partition).or_default();
         if entry.index <= *committed {
             return;
         }
-        self.pending.entry((partition, entry.index)).or_insert_with(|| Arc::clone(entry));
-        while let Some(next) = self.pending.remove(&(partition, committed.next())) {
+        order.pending.entry((partition, entry.index)).or_insert_with(|| Arc::clone(entry));
+        while let Some(next) = order.pending.remove(&(partition, committed.next())) {
             *committed = next.index;
-            properties.observe(&Observation::Committed { entry: &next });
+            properties.observe(machine, &Observation::Committed { entry: &next });
         }
     }
 
     /// The last committed entry of a partition.
     pub fn committed(&self, partition: PartitionId) -> LogIndex {
-        self.committed.get(&partition).copied().unwrap_or_default()
+        self.surviving.committed.get(&partition).copied().unwrap_or_default()
     }
 
     /// Reads a node's store of a partition, if it has changed.
@@ -119,11 +142,14 @@ impl Observer {
                 self.stores.insert((machine, partition), position);
                 self.stores_compared += 1;
                 let rows = rows.as_slice();
-                properties.observe(&Observation::Store { machine, partition, position, rows });
+                properties.observe(
+                    node.machine,
+                    &Observation::Store { machine, partition, position, rows },
+                );
             }
             Err(error) => {
                 let error = error.to_string();
-                properties.observe(&Observation::Failure { machine, error: &error });
+                properties.observe(node.machine, &Observation::Failure { machine, error: &error });
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The simulated operator: deploys types, drains nodes and resolves dead letters during the faults.
+//! The simulated operator: deploys types, drains nodes, prefers regions and resolves dead letters during the faults.
 
 use std::{
     collections::BTreeMap,
@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use stead_model::{NodeId, Random, SequenceNumber};
+use stead_model::{NodeId, Random, Region, SequenceNumber};
 use stead_node::TypeChange;
 
 use crate::{
@@ -37,6 +37,7 @@ pub struct Operator {
     faults: Faults,
     next_at: u64,
     component: u8,
+    regions: Vec<Region>,
     results: Arc<Mutex<Results>>,
     /// No new changes are made, but drains are cancelled.
     pub is_stopping: bool,
@@ -46,7 +47,7 @@ pub struct Operator {
 
 impl Operator {
     /// Creates an operator. The first change deploys the type.
-    pub fn new(random: Random, trace: Trace, faults: Faults) -> Self {
+    pub fn new(regions: Vec<Region>, random: Random, trace: Trace, faults: Faults) -> Self {
         let results = Arc::default();
         Self {
             random,
@@ -54,6 +55,7 @@ impl Operator {
             faults,
             next_at: 0,
             component: 0,
+            regions,
             results,
             is_stopping: false,
             keeps_drains: false,
@@ -63,6 +65,12 @@ impl Operator {
     /// The number of changes that were made.
     pub fn changes(&self) -> u64 {
         self.results.lock().unwrap_or_else(PoisonError::into_inner).changes
+    }
+
+    /// A forced promotion may have lost all deployments, also those whose responses are still to come.
+    pub fn forget_deployments(&mut self) {
+        let results = Results { changes: self.changes(), ..Results::default() };
+        self.results = Arc::new(Mutex::new(results));
     }
 
     /// Makes the next change when it is due.
@@ -84,7 +92,7 @@ impl Operator {
         };
         let Some(running) = &machine.running else { return };
         self.resolve_dead_letters(machine);
-        if self.is_stopping {
+        if self.is_stopping && is_deployed {
             let draining = running.node.core.decisions.current().draining;
             if let Some(node) = draining.first().filter(|_| !self.keeps_drains) {
                 self.next_at = now + 200;
@@ -94,6 +102,7 @@ impl Operator {
         }
         match self.random.below(6) {
             _ if !is_deployed => self.deploy(machine),
+            0 | 3 if !self.regions.is_empty() => self.prefer_regions(machine),
             0..3 => self.deploy(machine),
             3 | 4 => self.drain(machine, node),
             _ => self.cancel_drain(machine, node),
@@ -153,6 +162,21 @@ impl Operator {
                 results.through = results.through.max(through);
                 results.changes += 1;
             }
+        });
+    }
+
+    fn prefer_regions(&mut self, machine: &Machine) {
+        let Some(running) = &machine.running else { return };
+        let count = self.random.below(3);
+        let mut regions: Vec<Region> =
+            (0..count).filter_map(|_| self.random.choose(&self.regions).cloned()).collect();
+        regions.dedup();
+        let (node, trace, preferred) =
+            (Arc::clone(&running.node), self.trace.clone(), regions.clone());
+        let request = self.request(async move { node.core.prefer_regions(preferred).await });
+        running.spawn(async move {
+            let result = request.await;
+            trace.note(format_args!("operator: preference for {regions:?}: {result:?}"));
         });
     }
 

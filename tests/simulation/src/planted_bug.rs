@@ -7,7 +7,7 @@ use stead_consensus::PlantedBug as ConsensusBug;
 use stead_journal::PlantedBug as JournalBug;
 use stead_partition::PlantedBug as EngineBug;
 
-use crate::faults::Fault;
+use crate::{faults::Fault, layout::Scenario};
 
 /// A deliberate bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +50,10 @@ impl PlantedBug {
         (Self::Engine(EngineBug::LateResponsesHandled), "late-responses-handled"),
         (Self::Engine(EngineBug::StoredRejectionsIgnored), "stored-rejections-ignored"),
         (Self::Cluster(ClusterBug::RefusedRetryIsFinal), "refused-retry-is-final"),
+        (Self::Cluster(ClusterBug::UnconfirmedLeaderIsTrusted), "unconfirmed-leader-is-trusted"),
+        (Self::Cluster(ClusterBug::MinSequenceIgnored), "min-sequence-ignored"),
+        (Self::Cluster(ClusterBug::StandbyIgnoresCuts), "standby-ignores-cuts"),
+        (Self::Cluster(ClusterBug::SwitchoverSkipsLastCut), "switchover-skips-last-cut"),
     ];
 
     /// All bugs.
@@ -67,11 +71,14 @@ impl PlantedBug {
     /// faults, and a small, busy cluster. Otherwise the number of runs until it is found would depend on luck.
     pub(crate) fn revealed_by(self) -> Option<&'static [Fault]> {
         use Fault::{
-            EnginePanic, FailedDisk, LeadershipTransfer, PowerLoss, SlowDisk, SymmetricPartition,
+            EnginePanic, FailedDisk, LeadershipTransfer, MessageDelayed, PowerLoss, SlowDisk,
+            SymmetricPartition,
         };
         Some(match self {
             Self::Consensus(ConsensusBug::ProposalTermIgnored) => &[LeadershipTransfer],
-            Self::Consensus(ConsensusBug::ReadIndexWithoutQuorum) => &[SymmetricPartition],
+            Self::Consensus(ConsensusBug::ReadIndexWithoutQuorum)
+            | Self::Cluster(ClusterBug::UnconfirmedLeaderIsTrusted) => &[SymmetricPartition],
+            Self::Cluster(ClusterBug::StandbyIgnoresCuts) => &[MessageDelayed],
             Self::Consensus(ConsensusBug::VoteNotDurable) => {
                 &[PowerLoss, SlowDisk, LeadershipTransfer]
             }
@@ -81,6 +88,21 @@ impl PlantedBug {
             Self::Consensus(ConsensusBug::UnservableLeadershipKept) => &[EnginePanic],
             _ => return None,
         })
+    }
+
+    /// The scenario that runs the faulty code.
+    pub(crate) fn scenario(self) -> Scenario {
+        use ClusterBug::{StandbyIgnoresCuts, SwitchoverSkipsLastCut};
+        match self {
+            Self::Cluster(StandbyIgnoresCuts | SwitchoverSkipsLastCut) => Scenario::Standby,
+            _ => Scenario::OneRoom,
+        }
+    }
+
+    /// Whether only local reads show the bug.
+    pub(crate) fn is_in_local_reads(self) -> bool {
+        use ClusterBug::{MinSequenceIgnored, UnconfirmedLeaderIsTrusted};
+        matches!(self, Self::Cluster(MinSequenceIgnored | UnconfirmedLeaderIsTrusted))
     }
 
     /// Whether the bug shows only if one node stays impaired, and all others are sound.

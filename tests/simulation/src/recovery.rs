@@ -14,7 +14,8 @@ use stead_model::{Address, EffectId, FeedPosition, NodeId, PartitionId, Random, 
 
 use crate::{
     faults::Fault,
-    network::{Conditions, MachineId},
+    layout::{MachineId, Scenario},
+    network::Conditions,
     operator::Operator,
     properties::Observation,
     world::World,
@@ -30,12 +31,17 @@ impl World {
     /// serves, and all replicas and metadata become equal.
     pub fn recover(&mut self, random: &mut Random) {
         self.heal();
+        if self.layout.scenario == Scenario::Standby {
+            return self.recover_pair(random);
+        }
         self.check_recovery();
         if self.has_violation() {
             return;
         }
-        // With four machines, each of the others has all partitions after one was replaced.
-        if self.machines.len() == 4 && random.one_in(2) {
+        if self.layout.sites().len() >= 3 && !random.one_in(6) {
+            self.lose_region(random);
+        } else if self.layout.sites().len() == 1 && self.machines.len() == 4 && random.one_in(2) {
+            // With four machines, each of the others has all partitions after one was replaced.
             self.survive_alone_after_replacement(random);
         } else if random.one_in(3) {
             self.lose_quorum(random);
@@ -45,11 +51,7 @@ impl World {
     /// Checks that the running nodes serve, become equal, and have all that was acknowledged.
     pub fn check_recovery(&mut self) {
         (self.clients.is_stopping, self.operator.is_stopping) = (true, true);
-        self.run_until(
-            "every operation completes",
-            |world| world.clients.are_idle(),
-            |world| format!("{:?}", world.clients.in_progress()),
-        );
+        self.finish_operations("every operation completes");
         self.run_final_operations();
         self.repair_machines();
         self.run_until("replicas become equal", Self::has_converged, |_| String::new());
@@ -57,12 +59,13 @@ impl World {
             return;
         }
         self.check_stores();
-        self.operator.check(&self.machines, &mut self.properties);
+        let primary = self.machines.get(self.primary_range()).unwrap_or_default();
+        self.operator.check(primary, &mut self.properties);
     }
 
     /// Ends all faults. A disk may stay failed or hanging, and an engine panicked, if no partition
     /// needs the node.
-    fn heal(&mut self) {
+    pub fn heal(&mut self) {
         self.trace.note(format_args!("all faults end"));
         let impaired: Vec<MachineId> = self
             .running_machines()
@@ -86,7 +89,9 @@ impl World {
             }
         }
         match impaired.as_slice() {
-            [machine] if self.can_lose_disk(*machine) => {
+            [machine]
+                if self.layout.scenario != Scenario::Standby && self.can_lose_disk(*machine) =>
+            {
                 self.trace.note(format_args!("m{machine} stays impaired"));
             }
             _ => self.repair_machines(),
@@ -107,11 +112,13 @@ impl World {
             return;
         }
         self.clients.start_final_operations(self.now);
-        self.run_until(
-            "every partition serves",
-            |world| world.clients.are_idle(),
-            |world| format!("{:?}", world.clients.in_progress()),
-        );
+        self.finish_operations("every partition serves");
+    }
+
+    /// Advances the run until the clients have their responses.
+    pub fn finish_operations(&mut self, property: &'static str) {
+        let describe = |world: &Self| format!("{:?}", world.clients.in_progress());
+        self.run_until(property, |world| world.clients.are_idle(), describe);
     }
 
     /// Advances the run until a condition holds. Reports a violation if that takes too long.
@@ -135,11 +142,11 @@ impl World {
         }
     }
 
-    /// Whether each partition has three voters that have applied all entries, all events are sent, all effects are
+    /// Whether each partition has all its voters, these have applied all entries, all events are sent, all effects are
     /// completed, and all nodes have the same metadata and know each other.
     pub fn has_converged(&self) -> bool {
         if !self.now.is_multiple_of(100)
-            || !Operator::has_converged(&self.machines)
+            || !Operator::has_converged(self.primary_machines())
             || !self.nodes_know_each_other()
         {
             return false;
@@ -161,21 +168,20 @@ impl World {
                         && !has_unsent_events(&store)
                 })
             };
-            voters.len() == 3 && voters.iter().all(has_applied)
+            voters.len() == self.primary_range().len().min(3) && voters.iter().all(has_applied)
         })
     }
 
     /// Whether every node has a replica of the metadata whose membership contains all nodes. A node
     /// that is down longer than the replacement delay is removed from it, and added again later.
     fn nodes_know_each_other(&self) -> bool {
-        let running = || self.machines.iter().filter_map(|machine| machine.running.as_ref());
+        let running =
+            || self.primary_machines().iter().filter_map(|machine| machine.running.as_ref());
         running().all(|running| {
             let consensus = &running.node.consensus;
             let group = running.block_on(consensus.group_status(self.count.metadata()));
             let is_member = |node| group.voters.contains(&node) || group.learners.contains(&node);
-            self.running_machines()
-                .iter()
-                .all(|machine| self.node(*machine).is_some_and(|node| is_member(node.id())))
+            self.primary_range().filter_map(|at| self.node(at)).all(|node| is_member(node.id()))
         })
     }
 
@@ -204,7 +210,7 @@ impl World {
                         .filter(|reply| reply.rejection.is_none())
                         .map(|reply| reply.reply.as_slice());
                     let observation = Observation::StoredReply { machine, operation, reply };
-                    self.properties.observe(&observation);
+                    self.properties.observe(machine, &observation);
                 }
                 for address in entities.iter().filter(|address| is_in_partition(address)) {
                     let Ok(Some(record)) = store.entity(address) else { continue };
@@ -213,13 +219,13 @@ impl World {
                     let count = events.map_or(0, |events| events.len() as u64);
                     let range = (first.get(), last.get());
                     let observation = Observation::StoredEvents { machine, address, range, count };
-                    self.properties.observe(&observation);
+                    self.properties.observe(machine, &observation);
                 }
                 let events = &read_feed(&store);
                 let addresses = events.iter().map(|(address, _)| address).chain(&entities);
                 let first_stored = &first_stored(&store, addresses);
                 let observation = Observation::Feed { machine, partition, events, first_stored };
-                self.properties.observe(&observation);
+                self.properties.observe(machine, &observation);
             }
             let positions = self.observer.store_positions(partition);
             self.trace.note(format_args!("the stores of {partition} are at {positions:?}"));
@@ -271,10 +277,7 @@ impl World {
         self.start(outdated);
         self.trace.note(format_args!("m{outdated} returns, m{down} is down, m{lost:?} are lost"));
         let is_recovered = self.request_quorum_recovery(outdated, lost_nodes);
-        let until = self.now + REFUSED_RECOVERY_MS;
-        while self.now < until && !self.has_violation() {
-            self.tick();
-        }
+        self.run_for(REFUSED_RECOVERY_MS);
         if is_recovered.load(Ordering::Relaxed) {
             let violation = format!("m{outdated} has continued without m{down}");
             return self.properties.fail("recovery waits for nodes that may return", violation);
@@ -334,14 +337,16 @@ impl World {
     }
 
     /// The voters of a partition, as its leader reports them. `None` during a change.
-    fn voters(&self, partition: PartitionId) -> Option<BTreeSet<NodeId>> {
-        self.machines.iter().filter_map(|machine| machine.running.as_ref()).find_map(|running| {
-            let consensus = &running.node.consensus;
-            let group = running.block_on(consensus.group_status(partition));
-            // A former leader that was removed may not know the new one.
-            let is_leader = *consensus.leading_term(partition).borrow() == Some(group.term);
-            (is_leader && !group.is_joint).then_some(group.voters)
-        })
+    pub fn voters(&self, partition: PartitionId) -> Option<BTreeSet<NodeId>> {
+        self.primary_machines().iter().filter_map(|machine| machine.running.as_ref()).find_map(
+            |running| {
+                let consensus = &running.node.consensus;
+                let group = running.block_on(consensus.group_status(partition));
+                // A former leader that was removed may not know the new one.
+                let is_leader = *consensus.leading_term(partition).borrow() == Some(group.term);
+                (is_leader && !group.is_joint).then_some(group.voters)
+            },
+        )
     }
 
     /// The state of all groups, for a report.

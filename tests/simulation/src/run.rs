@@ -7,13 +7,18 @@ use std::{
 
 use stead_model::Random;
 
-use crate::{faults::Fault, nemesis::Nemesis, planted_bug::PlantedBug, trace::Trace, world::World};
+use crate::{
+    faults::Fault, layout::Scenario, nemesis::Nemesis, planted_bug::PlantedBug, trace::Trace,
+    world::World,
+};
 
 /// How a run is started.
 #[derive(Debug, Clone, Copy)]
 pub struct RunOptions {
     /// The source of all randomness.
     pub seed: u64,
+    /// The kind of run. By default, the planted bug or the seed decides.
+    pub scenario: Option<Scenario>,
     /// A deliberate bug.
     pub planted_bug: Option<PlantedBug>,
     /// Whether the report has the whole trace, and not only the end.
@@ -31,6 +36,8 @@ pub struct Report {
     pub faults: BTreeMap<Fault, u64>,
     /// Operations with a result.
     pub operations: u64,
+    /// How many of them were local reads that a replica answered.
+    pub local_reads: u64,
     /// Attempts without a response.
     pub retries: u64,
     /// Deployments and drains.
@@ -75,15 +82,13 @@ pub fn run(options: RunOptions) -> Report {
 fn run_traced(options: RunOptions, trace: Trace) -> Report {
     stead_consensus::seed_rng(options.seed);
     let mut random = Random::new(options.seed);
-    let mut world = World::new(options.planted_bug, trace, &mut random);
-    world.trace.note(format_args!(
-        "seed {}: {} machines, {} partitions",
-        options.seed,
-        world.machines.len(),
-        world.count.get()
-    ));
+    let scenario = options.scenario.or(options.planted_bug.map(PlantedBug::scenario));
+    let scenario = scenario.unwrap_or(Scenario::of_seed(options.seed));
+    let mut world = World::new(scenario, options.planted_bug, trace, &mut random);
+    let (seed, count) = (options.seed, world.count.get());
+    world.trace.note(format_args!("seed {seed}: {count} partitions, {:?}", world.layout));
     world.create_cluster(&mut random);
-    let mut nemesis = Nemesis::new(random.fork(), options.planted_bug);
+    let mut nemesis = Nemesis::new(random.fork(), scenario, options.planted_bug);
     let faults_end_at = random.within(8_000..20_000);
     while world.now < faults_end_at && !world.has_violation() {
         nemesis.tick(&mut world);
@@ -100,6 +105,7 @@ fn run_traced(options: RunOptions, trace: Trace) -> Report {
         simulated_ms: world.now,
         faults: world.faults.counts(),
         operations: world.clients.completed,
+        local_reads: world.clients.local_reads,
         retries: world.clients.retries,
         metadata_changes: world.operator.changes(),
         entries: world.observer.entries,

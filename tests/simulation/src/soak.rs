@@ -10,7 +10,7 @@ use std::{
     },
 };
 
-use crate::{Fault, PlantedBug, Report, RunOptions, run};
+use crate::{Fault, PlantedBug, Report, RunOptions, Scenario, run};
 
 /// From this number of seeds on, a fault that never happened is a problem.
 const ALL_FAULTS_SEEDS_MIN: u64 = 40;
@@ -24,6 +24,8 @@ pub struct Totals {
     pub simulated_ms: u64,
     /// Operations with a result.
     pub operations: u64,
+    /// How many of them were local reads that a replica answered.
+    pub local_reads: u64,
     /// Attempts without a response.
     pub retries: u64,
     /// Deployments and drains.
@@ -38,6 +40,8 @@ pub struct Totals {
     pub faults: BTreeMap<Fault, u64>,
     /// The runs that violated a property.
     pub violations: Vec<Report>,
+    /// The scenario of all runs, if they had the same.
+    pub scenario: Option<Scenario>,
 }
 
 impl Totals {
@@ -45,6 +49,7 @@ impl Totals {
         self.runs += 1;
         self.simulated_ms += report.simulated_ms;
         self.operations += report.operations;
+        self.local_reads += report.local_reads;
         self.retries += report.retries;
         self.metadata_changes += report.metadata_changes;
         self.entries += report.entries;
@@ -70,11 +75,15 @@ impl Totals {
         let violations = self.violations.iter().map(|report| {
             let (property, violation) = report.violation.clone().unwrap_or_default();
             let seed = report.seed;
-            format!("seed {seed}: {property}: {violation}\n  STEAD_SEED={seed} repeats the run")
+            let repeat = match self.scenario {
+                Some(scenario) => format!("--scenario {scenario} --seed {seed}"),
+                None => format!("STEAD_SEED={seed}"),
+            };
+            format!("seed {seed}: {property}: {violation}\n  {repeat} repeats the run")
         });
-        let missing = Fault::ALL
-            .iter()
-            .filter(|fault| self.runs >= ALL_FAULTS_SEEDS_MIN && !self.faults.contains_key(fault));
+        let expects_all = self.runs >= ALL_FAULTS_SEEDS_MIN && self.scenario.is_none();
+        let missing =
+            Fault::ALL.iter().filter(|fault| expects_all && !self.faults.contains_key(fault));
         violations.chain(missing.map(|fault| format!("a fault never happened: {fault}"))).collect()
     }
 }
@@ -85,6 +94,7 @@ impl fmt::Display for Totals {
         writeln!(f, "{:<32} {:>12}", "seeds with a violation", self.violations.len())?;
         writeln!(f, "{:<32} {:>12.1}", "simulated hours", self.simulated_hours())?;
         writeln!(f, "{:<32} {:>12}", "operations checked", self.operations)?;
+        writeln!(f, "{:<32} {:>12}", "local reads among them", self.local_reads)?;
         writeln!(f, "{:<32} {:>12}", "attempts without a response", self.retries)?;
         writeln!(f, "{:<32} {:>12}", "deployments and drains", self.metadata_changes)?;
         writeln!(f, "{:<32} {:>12}", "log entries checked", self.entries)?;
@@ -98,14 +108,15 @@ impl fmt::Display for Totals {
     }
 }
 
-/// Runs seeds on several threads. `on_report` is called after each run.
+/// Runs seeds on several threads, each with its own scenario unless one is given. `on_report` is called after each run.
 pub fn soak(
     seeds: Range<u64>,
+    scenario: Option<Scenario>,
     threads: usize,
     on_report: impl Fn(&Report, &Totals) + Sync,
 ) -> Totals {
     let next = AtomicU64::new(seeds.start);
-    let totals = Mutex::new(Totals::default());
+    let totals = Mutex::new(Totals { scenario, ..Totals::default() });
     std::thread::scope(|scope| {
         for _ in 0..threads.max(1) {
             scope.spawn(|| {
@@ -114,7 +125,8 @@ pub fn soak(
                     if seed >= seeds.end {
                         return;
                     }
-                    let report = run(RunOptions { seed, planted_bug: None, keep_trace: false });
+                    let report =
+                        run(RunOptions { seed, scenario, planted_bug: None, keep_trace: false });
                     let mut totals = totals.lock().unwrap_or_else(PoisonError::into_inner);
                     on_report(&report, &totals);
                     totals.add(report);
@@ -144,7 +156,8 @@ pub fn find_bug(
             if seed >= first_found() {
                 return;
             }
-            let report = run(RunOptions { seed, planted_bug: Some(bug), keep_trace: false });
+            let report =
+                run(RunOptions { seed, scenario: None, planted_bug: Some(bug), keep_trace: false });
             if let Some((property, violation)) = report.violation {
                 let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
                 if found.as_ref().is_none_or(|(first, ..)| seed < *first) {

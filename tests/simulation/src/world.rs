@@ -3,28 +3,33 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
 
+use stead_api::ClusterRole;
 use stead_cluster::HandoverOptions;
-use stead_journal::disk::sim::UnsyncedWrites;
-use stead_model::{NodeId, PartitionCount, PartitionId, Random, Term};
+use stead_journal::disk::sim::{SimDisk, UnsyncedWrites};
+use stead_model::{ClusterId, NodeId, PartitionCount, PartitionId, Random, Term};
 use stead_placement::{Replicas, Settings};
 use tokio::sync::oneshot;
 
 use crate::{
+    catalog::ComponentDisk,
     clients::Clients,
     clock::MachineClock,
     failure_detector::FailureDetector,
     faults::{Fault, Faults},
+    layout::{Layout, MachineId, Scenario},
     machine::{FailedDisk, Machine},
-    network::{Delivery, MachineId, Network, Packet, Payload, Protocol},
+    network::{Delivery, Network, Packet, Payload, Protocol},
     node::{Node, NodeOptions, NodeProfile, RunningNode},
     observer::Observer,
     operator::Operator,
+    pair::Pair,
     planted_bug::PlantedBug,
     properties::{Observation, Properties},
     trace::Trace,
@@ -32,9 +37,15 @@ use crate::{
 
 /// How often the stores of each node are read.
 const STORE_INTERVAL_MS: u64 = 250;
+const FIRST_CLUSTER: ClusterId = ClusterId(1);
+const SECOND_CLUSTER: ClusterId = ClusterId(2);
 
 /// The state of a run.
 pub struct World {
+    /// Where the machines are.
+    pub layout: Layout,
+    /// The roles of the clusters, if there are two.
+    pub pair: Pair,
     /// The machines.
     pub machines: Vec<Machine>,
     /// The network.
@@ -60,46 +71,73 @@ pub struct World {
     pub operator: Operator,
     /// What nodes hand over before they stop.
     pub handover: HandoverOptions,
-    placement: Settings,
+    pub placement: Settings,
+    /// Whether a pause stops the monotonic clock, as the suspension of a virtual machine may. Nodes can't know the
+    /// age of their state then.
+    pauses_stop_clocks: bool,
     profile: NodeProfile,
 }
 
 impl World {
-    pub fn new(planted_bug: Option<PlantedBug>, trace: Trace, random: &mut Random) -> Self {
+    pub fn new(
+        scenario: Scenario,
+        planted_bug: Option<PlantedBug>,
+        trace: Trace,
+        random: &mut Random,
+    ) -> Self {
         let faults = Faults::default();
         let run_ms = Arc::new(AtomicU64::new(0));
-        let network = Network::new(random.fork(), trace.clone(), faults.clone());
         let is_focused = planted_bug.and_then(PlantedBug::revealed_by).is_some();
-        let machine_count = if is_focused { 3 } else { 3 + random.below(3) };
-        let partitions = 1 + u16::try_from(random.below(3)).unwrap_or(0);
-        let machines = (0..machine_count)
-            .map(|_| Machine::new(MachineClock::new(Arc::clone(&run_ms)), random.fork()));
+        let layout = Layout::new(scenario, is_focused, random);
+        let network = Network::new(layout.clone(), random.fork(), trace.clone(), faults.clone());
+        // A cut of one partition is always consistent.
+        let partitions = random.within(if scenario == Scenario::Standby { 2..4 } else { 1..4 });
+        let partitions = u16::try_from(partitions).unwrap_or(1);
+        let machines = (0..layout.machine_count()).map(|machine| {
+            let cluster =
+                if layout.is_same_cluster(0, machine) { FIRST_CLUSTER } else { SECOND_CLUSTER };
+            Machine::new(cluster, MachineClock::new(Arc::clone(&run_ms)), random.fork())
+        });
         let machines = machines.collect();
+        let has_local_reads =
+            planted_bug.map_or_else(|| random.one_in(2), PlantedBug::is_in_local_reads);
         let (clients, entities) =
             if is_focused { (9, 3) } else { (2 + random.below(4), 2 + random.below(8)) };
-        let clients = usize::try_from(clients).unwrap_or(2);
+        let clients =
+            usize::try_from(clients).unwrap_or(2).max(if has_local_reads { 3 } else { 2 });
+        let regions = layout.sites().filter_map(|site| layout.region(site)).collect();
         Self {
+            pair: Pair::default(),
+            pauses_stop_clocks: !has_local_reads && scenario != Scenario::Standby,
             machines,
             network,
             count: PartitionCount::new(partitions).expect("a valid count"),
             now: 0,
-            properties: Properties::default(),
+            properties: Properties::new(layout.clone()),
             lost_nodes: BTreeSet::new(),
             logged_terms: BTreeMap::new(),
             run_ms,
             planted_bug,
             observer: Observer::default(),
-            detector: FailureDetector::new(random.fork(), faults.clone()),
-            clients: Clients::new(random.fork(), clients, entities, faults.clone()),
-            operator: Operator::new(random.fork(), trace.clone(), faults.clone()),
+            detector: FailureDetector::new(layout.clone(), random.fork(), faults.clone()),
+            clients: Clients::new(
+                random.fork(),
+                clients,
+                entities,
+                has_local_reads,
+                faults.clone(),
+            ),
+            operator: Operator::new(regions, random.fork(), trace.clone(), faults.clone()),
             handover: HandoverOptions::default(),
             placement: Settings {
                 replicas: Replicas::Three,
                 grace_ms: 2_500,
+                region_grace_ms: if random.one_in(2) { 4_000 } else { 600_000 },
                 lag_entries_max: 50,
                 ..Settings::default()
             },
             profile: NodeProfile::new(random),
+            layout,
             trace,
             faults,
         }
@@ -107,7 +145,8 @@ impl World {
 
     /// Adds a machine with an empty disk, without starting it.
     pub fn add_machine(&mut self, random: Random) -> MachineId {
-        self.machines.push(Machine::new(MachineClock::new(Arc::clone(&self.run_ms)), random));
+        let clock = MachineClock::new(Arc::clone(&self.run_ms));
+        self.machines.push(Machine::new(FIRST_CLUSTER, clock, random));
         self.machines.len() - 1
     }
 
@@ -121,10 +160,46 @@ impl World {
         Some(&self.machines.get(machine)?.running.as_ref()?.node)
     }
 
+    /// Whether a machine has a node that has joined its cluster.
+    pub fn has_joined(&self, machine: MachineId) -> bool {
+        self.node(machine).is_some_and(|node| node.has_joined())
+    }
+
+    /// The numbers of the primary's machines. Without a standby, these are all.
+    pub fn primary_range(&self) -> Range<MachineId> {
+        match self.layout.scenario {
+            Scenario::Standby => self.layout.machines_in(self.pair.primary),
+            Scenario::OneRoom | Scenario::Regions => 0..self.machines.len(),
+        }
+    }
+
+    /// The primary's machines.
+    pub fn primary_machines(&self) -> &[Machine] {
+        self.machines.get(self.primary_range()).unwrap_or_default()
+    }
+
+    /// The numbers of the other cluster's machines, in a run with a standby.
+    pub fn standby_machines(&self) -> Range<MachineId> {
+        self.layout.machines_in(self.pair.standby())
+    }
+
+    /// Gives a machine that is down an empty disk.
+    pub fn empty_disk(&mut self, machine: MachineId) {
+        let Some(state) = self.machines.get_mut(machine) else { return };
+        (state.disk, state.components) = (SimDisk::new(), ComponentDisk::default());
+        (state.role_disk, state.creates_standby) = (Arc::default(), false);
+        self.lost_nodes.extend(state.node.take());
+    }
+
     /// Starts the node on a machine.
     pub fn start(&mut self, machine: MachineId) {
         let Some(state) = self.machines.get_mut(machine) else { return };
+        state.starts += 1;
         let options = NodeOptions {
+            role_disk: Arc::clone(&state.role_disk),
+            cluster: state.cluster,
+            creates_standby: state.creates_standby,
+            layout: self.layout.clone(),
             machine,
             disk: state.disk.clone(),
             components: state.components.clone(),
@@ -145,9 +220,12 @@ impl World {
                 self.network.start_node(machine, node);
                 self.detector.start_node(machine, node);
                 state.node = Some(node);
-                // A replica logs an entry only after its vote for that term is durable.
+                // A replica logs an entry only after its vote for that term is durable. A standby doesn't vote.
+                let has_voted = !running.node.consensus.is_suspended();
                 for partition in self.count.all_and_metadata() {
-                    let Some(logged) = self.logged_terms.remove(&(node, partition)) else {
+                    let Some(logged) =
+                        self.logged_terms.remove(&(node, partition)).filter(|_| has_voted)
+                    else {
                         continue;
                     };
                     let term =
@@ -165,7 +243,8 @@ impl World {
                 // A scheduled power loss can happen during the start.
                 if !state.disk.power_is_off() {
                     let error = format!("the node doesn't start: {error}");
-                    self.properties.observe(&Observation::Failure { machine, error: &error });
+                    self.properties
+                        .observe(machine, &Observation::Failure { machine, error: &error });
                 }
             }
         }
@@ -181,8 +260,9 @@ impl World {
         }
         // Asking a node for its status lets it run between two ticks. It may have committed and replied meanwhile.
         if !state.disk.power_is_off() {
-            self.observer.read_logs(&running.node, &self.trace, &mut self.properties);
+            self.read_node(&running.node);
         }
+        let Some(state) = self.machines.get_mut(machine) else { return };
         // Replace the disk first, so that writes of the dropped process don't reach it.
         state.disk = match unsynced {
             Some(unsynced) => state.disk.restart_after_power_loss(unsynced),
@@ -205,13 +285,14 @@ impl World {
         let node = Arc::clone(&running.node);
         match running.stop() {
             // Entries that were committed during the shutdown may be acknowledged.
-            Ok(()) => self.observer.read_logs(&node, &self.trace, &mut self.properties),
+            Ok(()) => self.read_node(&node),
             Err(_) if state.disk.power_is_off() || state.failed_disk.is_some() => {}
             Err(error) => {
                 let error = format!("the node doesn't shut down cleanly: {error}");
-                self.properties.observe(&Observation::Failure { machine, error: &error });
+                self.properties.observe(machine, &Observation::Failure { machine, error: &error });
             }
         }
+        let Some(state) = self.machines.get_mut(machine) else { return };
         state.disk = state.disk.restart_after_kill();
         state.end_process_faults();
         self.observer.forget(machine);
@@ -287,6 +368,20 @@ impl World {
         if others.any(|other| self.node(other).is_none() || self.is_impaired(other)) {
             return false;
         }
+        if self.layout.scenario == Scenario::Standby {
+            let has_role = |at: MachineId| match self.primary_range().contains(&at) {
+                true => self.role(at) == Some(ClusterRole::Primary),
+                false => self.role(at) == Some(ClusterRole::Standby),
+            };
+            let is_calm = self.pair.pending.is_none()
+                && self.pair.interrupted.is_none()
+                && !self.properties.is_forked()
+                && (0..self.machines.len()).all(has_role);
+            // A new node learns its role from the others of its cluster.
+            if !is_calm || !self.primary_range().contains(&machine) {
+                return is_calm && self.standby_machines().len() > 1;
+            }
+        }
         // A node that lost its disk must first copy the components of the deployed types.
         if self
             .running_machines()
@@ -297,7 +392,7 @@ impl World {
         }
         self.count.all_and_metadata().all(|partition| {
             let groups: Vec<_> = self
-                .machines
+                .primary_machines()
                 .iter()
                 .filter_map(|state| state.running.as_ref())
                 .map(|running| running.block_on(running.node.consensus.group_status(partition)))
@@ -327,8 +422,13 @@ impl World {
             self.deliver(packet);
         }
         self.detector.tick(now, &self.machines, &self.network, &self.trace);
-        for machine in (0..self.machines.len()).filter(|machine| !is_paused(*machine)) {
+        for machine in 0..self.machines.len() {
             let Some(state) = self.machines.get_mut(machine) else { continue };
+            if is_paused(machine) {
+                let running = state.running.as_ref().filter(|_| !self.pauses_stop_clocks);
+                running.inspect(|running| running.advance_clock());
+                continue;
+            }
             let delay_ms_max = if state.slow_until > now { state.disk_delay_ms_max } else { 0 };
             let delay_ms_max = (!state.has_hanging_disk).then_some(delay_ms_max);
             let Some(running) = &mut state.running else { continue };
@@ -340,7 +440,17 @@ impl World {
         }
         self.observe();
         self.clients.tick(now, &self.machines, &mut self.properties);
-        self.operator.tick(now, &self.machines);
+        let primary = self.machines.get(self.primary_range()).unwrap_or_default();
+        self.operator.tick(now, primary);
+        self.poll_role_change();
+    }
+
+    /// Advances the run by some time, or until a property is violated.
+    pub fn run_for(&mut self, ms: u64) {
+        let until = self.now + ms;
+        while self.now < until && !self.has_violation() {
+            self.tick();
+        }
     }
 
     /// Delivers a request to the node on its machine.
@@ -353,8 +463,8 @@ impl World {
             return;
         };
         let (node, network) = (Arc::clone(&running.node), self.network.clone());
-        if to != node.id() {
-            // The machine lost its disk, and runs another node now.
+        // The machine may have lost its disk, and run another node now.
+        if to != node.id() || !node.has_joined() {
             return network.respond(&packet, Delivery::Refused);
         }
         match protocol {
@@ -373,15 +483,19 @@ impl World {
                 let response = node.core.handle_message(from, message).await;
                 network.respond(&packet, Delivery::Response(response));
             }),
+            Protocol::Peer => running.spawn(async move {
+                let response = node.core.standby.exchange(message).await;
+                network.respond(&packet, Delivery::Response(response));
+            }),
         }
     }
 
     /// Reports the state of all nodes to the properties.
     fn observe(&mut self) {
-        for state in &self.machines {
-            let Some(running) = &state.running else { continue };
-            let node = &running.node;
-            self.observer.read_logs(node, &self.trace, &mut self.properties);
+        for machine in 0..self.machines.len() {
+            let Some(node) = &self.node(machine).cloned() else { continue };
+            self.read_node(node);
+            let Some(state) = self.machines.get(machine) else { continue };
             let stopped = node.take_stopped_replicas();
             let is_explained = state
                 .failed_disk
@@ -389,12 +503,11 @@ impl World {
             if is_explained {
                 continue;
             }
-            for error in stopped {
-                let machine = node.machine;
-                self.properties.observe(&Observation::Failure { machine, error: &error });
+            for error in stopped.into_iter().chain(node.join_error()) {
+                self.properties.observe(machine, &Observation::Failure { machine, error: &error });
             }
             // Each machine's stores are read at another time, to spread the work.
-            if (self.now + node.machine as u64 * 7).is_multiple_of(STORE_INTERVAL_MS) {
+            if (self.now + machine as u64 * 7).is_multiple_of(STORE_INTERVAL_MS) {
                 for partition in self.count.all_and_metadata() {
                     self.observer.read_store(node, partition, &mut self.properties);
                 }
@@ -406,8 +519,11 @@ impl World {
         self.properties.violation.is_some()
     }
 
-    /// Starts all machines, and creates the groups on one or three of them.
+    /// Starts all machines, and creates the groups on one or three of the primary's.
     pub fn create_cluster(&mut self, random: &mut Random) {
+        if self.layout.scenario == Scenario::Standby {
+            self.create_standby();
+        }
         for machine in 0..self.machines.len() {
             self.start(machine);
         }

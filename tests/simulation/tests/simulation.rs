@@ -21,7 +21,7 @@ fn simulated_cluster_violates_no_property() {
         Some(seed) => seed..seed + 1,
         None => 1..1 + variable("STEAD_SIMULATION_SEEDS").unwrap_or(40),
     };
-    let totals = soak(seeds, 2, |_, _| ());
+    let totals = soak(seeds, None, 2, |_, _| ());
     println!("{totals}");
     for line in totals.violations.iter().flat_map(|report| &report.log) {
         println!("{line}");
@@ -88,7 +88,7 @@ fn planted_bugs_in_simulated_cluster_are_found() {
 #[test]
 fn simulated_cluster_repeats_run_of_equal_seed() {
     for seed in 1..=variable("STEAD_DETERMINISM_SEEDS").unwrap_or(12) {
-        let options = RunOptions { seed, planted_bug: None, keep_trace: true };
+        let options = RunOptions { seed, scenario: None, planted_bug: None, keep_trace: true };
         // On different threads, so that nothing depends on thread-local state.
         let [first, second] =
             [(); 2].map(|()| std::thread::spawn(move || run(options)).join().expect("a report"));
@@ -108,6 +108,8 @@ fn simulated_cluster_repeats_run_of_equal_seed() {
 #[test]
 fn simulated_cluster_differs_with_other_seed() {
     let seed = Random::new(1).below(1 << 20) + 1;
-    let hash = |seed| run(RunOptions { seed, planted_bug: None, keep_trace: false }).trace_hash;
+    let hash = |seed| {
+        run(RunOptions { seed, scenario: None, planted_bug: None, keep_trace: false }).trace_hash
+    };
     assert_ne!(hash(seed), hash(seed + 1));
 }

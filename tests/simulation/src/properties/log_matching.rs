@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use stead_model::{Entry, LogIndex, PartitionId, Term};
 
 use super::{Observation, Property};
-use crate::network::MachineId;
+use crate::layout::MachineId;
 
 #[derive(Default)]
 pub(super) struct LogMatching {

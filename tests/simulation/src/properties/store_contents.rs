@@ -6,7 +6,7 @@ use stead_journal::StoreRow;
 use stead_model::{EntryId, PartitionId};
 
 use super::{Observation, Property};
-use crate::{network::MachineId, trace::hash};
+use crate::{layout::MachineId, trace::hash};
 
 #[derive(Default)]
 pub(super) struct StoreContents {
