@@ -58,10 +58,15 @@ impl Standby {
     }
 
     pub(super) async fn meet_own_cluster(self: &Arc<Self>) {
+        let halt = self.state.borrow().halt;
         let meetings = self.parts.liveness.alive_peers().into_iter().map(|node| async move {
             let reply = self.send(Target::Node(node), Request::Meet, MEETING_TIMEOUT).await.ok()?;
             self.learn(&reply).await;
             let Reply::Report(report) = reply.body else { return None };
+            // The promoter has restarted since it halted this node.
+            if !report.is_promoting && self.state.borrow().halt == halt {
+                self.release(node);
+            }
             Some((node, report.rank))
         });
         let ranks = futures::future::join_all(meetings).await.into_iter().flatten().collect();

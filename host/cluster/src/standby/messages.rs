@@ -125,6 +125,8 @@ pub struct Report {
     pub committed: Positions,
     /// `None` without a cut.
     pub lag_ms: Option<u64>,
+    /// Whether the node is a promoter at present.
+    pub is_promoting: bool,
 }
 
 /// Of the nodes with the first rank, the one with the lowest id is the relay.

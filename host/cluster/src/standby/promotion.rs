@@ -44,7 +44,7 @@ impl Standby {
         self.check_following().map_err(Failure::refused)?;
         let (node, _) = self.choose_promoter().await.map_err(Failure::refused)?;
         let promoted = self.promote_on(node, false).await?;
-        Ok(Promotion { lost_after: None, ..self.describe(node, &promoted) })
+        Ok(describe(node, &promoted))
     }
 
     /// Makes this cluster the primary without the other one. A dry run only says what may be lost.
@@ -56,6 +56,8 @@ impl Standby {
             return self.end_seal(is_dry_run).await;
         }
         self.check_following().map_err(Failure::refused)?;
+        // Before the lag is measured, so that the loss is never understated.
+        let asked_at = self.parts.clock.now();
         let (node, reports) = self.choose_promoter().await.map_err(Failure::refused)?;
         let is_primary_reachable = self.is_primary_reachable();
         let promoted = match is_dry_run {
@@ -66,7 +68,8 @@ impl Standby {
             },
             false => self.promote_on(node, true).await?,
         };
-        Ok(Promotion { is_primary_reachable, ..self.describe(node, &promoted) })
+        let lost_after = Some(TimestampMs(asked_at.get().saturating_sub(promoted.lag_ms)));
+        Ok(Promotion { lost_after, is_primary_reachable, ..describe(node, &promoted) })
     }
 
     fn check_following(&self) -> Result<(), Failure> {
@@ -110,18 +113,6 @@ impl Standby {
         }
     }
 
-    fn describe(&self, node: NodeId, promoted: &Promoted) -> Promotion {
-        let lag_ms = promoted.lag_ms + promoted.duration_ms;
-        Promotion {
-            node: node.to_string(),
-            lost_after: Some(TimestampMs(self.parts.clock.now().get().saturating_sub(lag_ms))),
-            lag_ms: promoted.lag_ms,
-            missing_nodes: promoted.missing_nodes.iter().map(NodeId::to_string).collect(),
-            is_primary_reachable: false,
-            duration_ms: promoted.duration_ms,
-        }
-    }
-
     fn missing_nodes(&self, reports: &Reports) -> Vec<NodeId> {
         self.parts.liveness.known().into_keys().filter(|node| !reports.contains_key(node)).collect()
     }
@@ -134,7 +125,7 @@ impl Standby {
         // In a task of its own, because the caller may disconnect.
         let this = Arc::clone(self);
         let promotion = tokio::spawn(async move {
-            let Ok(_only_one) = this.promotion.try_lock() else {
+            let Ok(_only_one) = this.promotion.try_acquire() else {
                 return Err(Failure::of("a promotion is in progress").refused());
             };
             let decided = this.decide(is_forced).await;
@@ -323,7 +314,7 @@ impl Standby {
             missing_nodes: Vec::new(),
             duration_ms: as_ms(started.elapsed()),
         };
-        Ok(self.describe(self.own_id(), &promoted))
+        Ok(describe(self.own_id(), &promoted))
     }
 
     /// Stops following, so that this node doesn't get ahead of the promoter.
@@ -347,6 +338,16 @@ impl Standby {
     pub(super) fn release(&self, promoter: NodeId) {
         self.state.send_modify(|state| _ = state.halt.take_if(|(holder, _)| *holder == promoter));
         self.update_gates();
+    }
+}
+
+fn describe(node: NodeId, promoted: &Promoted) -> Promotion {
+    Promotion {
+        node: node.to_string(),
+        lag_ms: promoted.lag_ms,
+        missing_nodes: promoted.missing_nodes.iter().map(NodeId::to_string).collect(),
+        duration_ms: promoted.duration_ms,
+        ..Promotion::default()
     }
 }
 

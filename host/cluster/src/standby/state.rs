@@ -13,7 +13,7 @@ use stead_delivery::DeliveryGate;
 use stead_model::{ClusterId, FeedPosition, LogIndex, NodeId, PartitionCount, PartitionId};
 use stead_node::{Clock, TypeCatalog};
 use tokio::{
-    sync::{Mutex, MutexGuard, watch},
+    sync::{Mutex, MutexGuard, Semaphore, watch},
     time::Instant,
 };
 
@@ -50,7 +50,7 @@ pub struct Standby {
     /// How many tasks wait for `writer`. Its holder stops waiting for other nodes then.
     pub(super) waiting_writers: watch::Sender<usize>,
     /// Held while this node is the promoter.
-    pub(super) promotion: Mutex<()>,
+    pub(super) promotion: Semaphore,
     /// Starts the next meetings at once.
     pub(super) news: watch::Sender<()>,
 }
@@ -135,7 +135,8 @@ impl Standby {
             ranks: BTreeMap::new(),
             followers: BTreeMap::new(),
         };
-        let (writer, waiting_writers, promotion, news) = Default::default();
+        let (writer, waiting_writers, news) = Default::default();
+        let promotion = Semaphore::new(1);
         Self { parts, state: watch::Sender::new(state), writer, waiting_writers, promotion, news }
     }
 
@@ -234,7 +235,8 @@ impl Standby {
             None if state.role.stance == Stance::Following => self.committed()?,
             None => Positions::new(),
         };
-        Ok(Report { rank, committed, lag_ms: self.lag(&state).map(as_ms) })
+        let is_promoting = self.promotion.available_permits() == 0;
+        Ok(Report { rank, committed, lag_ms: self.lag(&state).map(as_ms), is_promoting })
     }
 
     pub(super) fn own_id(&self) -> NodeId {
