@@ -2,9 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use stead_model::{ClusterId, NodeId};
+use stead_model::{ClusterId, LinkDelays, NodeId, Region, RoundTrip};
 
-use crate::{Channel, ConnectionSecurity, PerChannel, PlainTcp, StartError, frame::HEADER_BYTES};
+use crate::{
+    BlockedPeers, Channel, ConnectionSecurity, PerChannel, PlainTcp, StartError,
+    frame::HEADER_BYTES,
+};
 
 /// The oldest protocol version that this release supports.
 pub const PROTOCOL_VERSION_MIN: u16 = 1;
@@ -57,6 +60,10 @@ const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 /// Added to byte limits, because each payload also counts its header.
 const HEADER_ALLOWANCE: u64 = 64 * KIB;
+/// The round trip for which a window needs its default number of calls once more.
+const WINDOW_ROUND_TRIP_MS: u128 = 25;
+/// The most by which round trips multiply the calls of a window.
+const WINDOW_FACTOR_MAX: u32 = 8;
 
 impl ChannelLimits {
     /// The default limits of a channel.
@@ -88,6 +95,18 @@ impl ChannelLimits {
             window_bytes: self.window_bytes.max(least),
             queue_bytes_max: self.queue_bytes_max.max(least),
             response_queue_bytes_max: self.response_queue_bytes_max.max(least),
+            ..self
+        }
+    }
+
+    /// Allows more calls, because each stays in the window for a round trip. The limits of bytes stay: they
+    /// bound memory, and exceed what the system's buffers let a connection have in flight.
+    fn with_round_trip(self, round_trip: RoundTrip) -> Self {
+        let factor = 1 + round_trip.0.as_millis().div_ceil(WINDOW_ROUND_TRIP_MS);
+        let factor = u32::try_from(factor).unwrap_or(u32::MAX).min(WINDOW_FACTOR_MAX);
+        Self {
+            window_calls: self.window_calls.saturating_mul(factor),
+            queue_calls_max: self.queue_calls_max.saturating_mul(factor as usize),
             ..self
         }
     }
@@ -159,6 +178,22 @@ impl Default for Timing {
 }
 
 impl Timing {
+    fn with_round_trip(self, round_trip: RoundTrip) -> Self {
+        // Pings don't wait for pongs, so distance alone causes no silence after the first pong. But TCP
+        // needs more than a round trip to replace a lost packet.
+        let after_loss = |base| round_trip.extend(base, 2);
+        Self {
+            connect_timeout: after_loss(self.connect_timeout),
+            // One round trip for TLS and one for the hello; a packet of each may be lost.
+            handshake_timeout: round_trip.extend(self.handshake_timeout, 4),
+            control_idle_timeout: after_loss(self.control_idle_timeout),
+            idle_timeout: after_loss(self.idle_timeout),
+            write_timeout: after_loss(self.write_timeout),
+            server_idle_timeout: after_loss(self.server_idle_timeout),
+            ..self
+        }
+    }
+
     fn check(&self) -> Result<(), String> {
         let pings = [
             ("control channel", self.control_ping_interval, self.control_idle_timeout),
@@ -211,6 +246,12 @@ pub struct TransportConfig {
     pub events_max: usize,
     /// Secures connections, for example with TLS.
     pub security: Arc<dyn ConnectionSecurity>,
+    /// This node's region. Connections to nodes of other regions are compressed.
+    pub region: Option<Region>,
+    /// Fault injection: delays all that this node receives from other regions.
+    pub delays: Option<LinkDelays>,
+    /// Fault injection: the peers that this node is cut off from.
+    pub blocked: BlockedPeers,
 }
 
 impl TransportConfig {
@@ -229,7 +270,18 @@ impl TransportConfig {
             server_handshakes_max: 64,
             events_max: 1_024,
             security: Arc::new(PlainTcp),
+            region: None,
+            delays: None,
+            blocked: BlockedPeers::default(),
         }
+    }
+
+    /// Extends the timeouts and windows for the longest round trip between two nodes.
+    #[must_use]
+    pub fn with_round_trip(self, round_trip: RoundTrip) -> Self {
+        let limits =
+            PerChannel::from_fn(|channel| self.limits.get(channel).with_round_trip(round_trip));
+        Self { limits, timing: self.timing.with_round_trip(round_trip), ..self }
     }
 
     pub(crate) fn check(&self) -> Result<(), StartError> {

@@ -8,7 +8,7 @@
 //! | 4 | kind |
 //! | 5 | why there is no response, or zero |
 //! | 6..8 | zero |
-//! | 8..16 | request id, or zero |
+//! | 8..16 | request id, stamp of a ping, or zero |
 //! | 16..20 | CRC-32C of the payload |
 //! | 20..24 | CRC-32C of the header's other fields |
 //!
@@ -30,10 +30,10 @@ pub(crate) enum Frame {
     Response { id: u64, payload: Bytes },
     /// Server to client: the request gets no response.
     NoResponse { id: u64, failure: Failure },
-    /// Client to server: tests the connection.
-    Ping,
-    /// Server to client: the answer to [`Self::Ping`].
-    Pong,
+    /// Client to server: tests the connection. Only the client interprets the stamp.
+    Ping { stamp: u64 },
+    /// Server to client: the answer to [`Self::Ping`], with the latest stamp. Older releases send zero.
+    Pong { stamp: u64 },
     /// The server is stopping. The client answers with the same frame after its last request.
     Goodbye,
 }
@@ -84,8 +84,8 @@ impl Frame {
             Self::Request { id, payload } => (REQUEST, 0, id, payload),
             Self::Response { id, payload } => (RESPONSE, 0, id, payload),
             Self::NoResponse { id, failure } => (NO_RESPONSE, failure as u8, id, Bytes::new()),
-            Self::Ping => (PING, 0, 0, Bytes::new()),
-            Self::Pong => (PONG, 0, 0, Bytes::new()),
+            Self::Ping { stamp } => (PING, 0, stamp, Bytes::new()),
+            Self::Pong { stamp } => (PONG, 0, stamp, Bytes::new()),
             Self::Goodbye => (GOODBYE, 0, 0, Bytes::new()),
         };
         let length = u32::try_from(payload.len()).expect("payloads are checked against the limit");
@@ -156,8 +156,8 @@ impl Header {
                 let failure = failure.ok_or(FrameError::InvalidFields(NO_RESPONSE))?;
                 Ok(Frame::NoResponse { id, failure })
             }
-            (PING, 0) => Ok(Frame::Ping),
-            (PONG, 0) => Ok(Frame::Pong),
+            (PING, 0) => Ok(Frame::Ping { stamp: id }),
+            (PONG, 0) => Ok(Frame::Pong { stamp: id }),
             (GOODBYE, 0) => Ok(Frame::Goodbye),
             (kind, _) => Err(FrameError::InvalidFields(kind)),
         }
@@ -174,8 +174,8 @@ mod tests {
             Frame::Request { id: 1, payload: payload.clone() },
             Frame::Response { id: u64::MAX, payload },
             Frame::NoResponse { id: 7, failure: Failure::QueueFull },
-            Frame::Ping,
-            Frame::Pong,
+            Frame::Ping { stamp: 3 },
+            Frame::Pong { stamp: 4 },
             Frame::Goodbye,
         ]
     }

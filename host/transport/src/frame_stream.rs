@@ -10,7 +10,10 @@ use tokio::{
 
 use crate::{
     DisconnectReason, ReadHalf, WriteHalf,
+    compression::{BLOCK_BYTES_MAX, BlockError, Compressor, Decompressor},
+    delayed_read::DelayedRead,
     frame::{Frame, FrameError, HEADER_BYTES, Header},
+    link::Link,
     liveness::TrafficMeter,
 };
 
@@ -20,8 +23,8 @@ const READ_BYTES: usize = 64 << 10;
 /// Received payloads below this size are copied. Otherwise a small payload that is kept would
 /// keep its whole read buffer in memory.
 const READ_COPY_BYTES_MAX: usize = 16 << 10;
-/// The bytes that are read before other tasks get a turn.
-const READ_TURN_BYTES: usize = 256 << 10;
+/// The bytes that are read or compressed before other tasks get a turn.
+const TURN_BYTES: usize = 256 << 10;
 
 /// Why no further frame can be read.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +37,8 @@ pub(crate) enum ReadError {
     Io(#[from] io::Error),
     #[error(transparent)]
     Frame(#[from] FrameError),
+    #[error(transparent)]
+    Block(#[from] BlockError),
 }
 
 impl From<ReadError> for DisconnectReason {
@@ -41,7 +46,7 @@ impl From<ReadError> for DisconnectReason {
         match error {
             ReadError::Closed => Self::Closed,
             ReadError::Truncated | ReadError::Io(_) => Self::Io(error.to_string()),
-            ReadError::Frame(error) => Self::ProtocolError(error.to_string()),
+            ReadError::Frame(_) | ReadError::Block(_) => Self::ProtocolError(error.to_string()),
         }
     }
 }
@@ -52,13 +57,27 @@ pub(crate) struct FrameReader<'a> {
     /// The header of the frame whose payload is being read.
     header: Option<Header>,
     payload_max: u32,
+    /// `None` if the connection is not compressed.
+    decompressor: Option<Decompressor>,
     meter: &'a TrafficMeter,
+    link: &'a Link,
     read_in_turn: usize,
 }
 
 impl<'a> FrameReader<'a> {
-    pub(crate) fn new(read: ReadHalf, payload_max: u32, meter: &'a TrafficMeter) -> Self {
-        Self { read, buffer: BytesMut::new(), header: None, payload_max, meter, read_in_turn: 0 }
+    pub(crate) fn new(
+        read: ReadHalf,
+        payload_max: u32,
+        meter: &'a TrafficMeter,
+        link: &'a Link,
+    ) -> Self {
+        let read = match link.delay {
+            Some(delay) => Box::new(DelayedRead::new(read, delay)),
+            None => read,
+        };
+        let (buffer, decompressor) =
+            (BytesMut::new(), link.is_compressed.then(Decompressor::default));
+        Self { read, buffer, header: None, payload_max, decompressor, meter, link, read_in_turn: 0 }
     }
 
     /// Reads the next frame. Cancel safe.
@@ -67,30 +86,40 @@ impl<'a> FrameReader<'a> {
             if let Some(frame) = self.parse()? {
                 return Ok(frame);
             }
-            if self.read_in_turn >= READ_TURN_BYTES {
+            if self.read_in_turn >= TURN_BYTES {
                 // Reading and writing share a task: a peer that sends without a pause must not
                 // keep this node from responding.
                 self.read_in_turn = 0;
                 tokio::task::yield_now().await;
             }
+            let count = self.fill_buffer().await?;
+            self.link.counters.received.add_plain(count);
+            self.read_in_turn += count;
+        }
+    }
+
+    /// Appends some bytes of frames to the buffer, and returns their number.
+    async fn fill_buffer(&mut self) -> Result<usize, ReadError> {
+        let Self { read, buffer, meter, link, .. } = self;
+        let is_between_frames = buffer.is_empty() && self.header.is_none();
+        let end = |is_complete| if is_complete { ReadError::Closed } else { ReadError::Truncated };
+        let Some(decompressor) = &mut self.decompressor else {
             let payload_bytes = self.header.map_or(0, |header| header.payload_bytes());
-            let missing = payload_bytes.saturating_sub(self.buffer.len());
+            let missing = payload_bytes.saturating_sub(buffer.len());
             // The buffer at most doubles: a peer can't make this node allocate memory by
             // announcing a large payload.
-            let space = missing.clamp(READ_BYTES, self.buffer.len().max(READ_BYTES));
-            if self.buffer.capacity() - self.buffer.len() < space.min(READ_BYTES / 4) {
-                self.buffer.reserve(space);
-            }
-            let count = match self.read.read_buf(&mut self.buffer).await {
-                // A process that has ended sends no `close_notify` of TLS. The frames show whether something is missing.
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => 0,
-                count => count?,
+            let space = missing.clamp(READ_BYTES, buffer.len().max(READ_BYTES));
+            return match receive(read, buffer, space, meter, link).await? {
+                0 => Err(end(is_between_frames)),
+                count => Ok(count),
             };
-            self.meter.add_received(count);
-            self.read_in_turn += count;
-            if count == 0 {
-                let is_complete = self.buffer.is_empty() && self.header.is_none();
-                return Err(if is_complete { ReadError::Closed } else { ReadError::Truncated });
+        };
+        loop {
+            if let Some(count) = decompressor.decode(buffer)? {
+                return Ok(count);
+            }
+            if receive(read, &mut decompressor.input, READ_BYTES, meter, link).await? == 0 {
+                return Err(end(is_between_frames && decompressor.input.is_empty()));
             }
         }
     }
@@ -123,6 +152,30 @@ impl<'a> FrameReader<'a> {
     }
 }
 
+/// Reads from a connection into a buffer, which grows by `space` if it is nearly full. Returns the number
+/// of bytes, which is zero at the end.
+async fn receive(
+    read: &mut ReadHalf,
+    buffer: &mut BytesMut,
+    space: usize,
+    meter: &TrafficMeter,
+    link: &Link,
+) -> io::Result<usize> {
+    if buffer.capacity() - buffer.len() < READ_BYTES / 4 {
+        buffer.reserve(space);
+    }
+    let result = read.read_buf(buffer).await;
+    link.wait_while_blocked().await;
+    let count = match result {
+        // A process that has ended sends no `close_notify` of TLS. The frames show whether something is missing.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => 0,
+        count => count?,
+    };
+    meter.add_received(count);
+    link.counters.received.add_wire(count);
+    Ok(count)
+}
+
 /// The source of the frames that a connection sends.
 pub(crate) trait Outbox {
     /// Moves the frames to send next into `frames`.
@@ -144,13 +197,16 @@ pub(crate) enum Taken {
 pub(crate) struct FrameWriter<'a> {
     write: WriteHalf,
     batch: WriteBatch,
+    /// `None` if the connection is not compressed.
+    compressor: Option<Compressor>,
     meter: &'a TrafficMeter,
+    link: &'a Link,
 }
 
 impl<'a> FrameWriter<'a> {
-    pub(crate) fn new(write: WriteHalf, meter: &'a TrafficMeter) -> Self {
-        let is_vectored = write.is_write_vectored();
-        Self { write, batch: WriteBatch::new(is_vectored), meter }
+    pub(crate) fn new(write: WriteHalf, meter: &'a TrafficMeter, link: &'a Link) -> Self {
+        let batch = WriteBatch::new(write.is_write_vectored() && !link.is_compressed);
+        Self { write, batch, compressor: link.is_compressed.then(Compressor::default), meter, link }
     }
 
     /// Sends the outbox's frames until the outbox is finished or the connection breaks.
@@ -160,6 +216,10 @@ impl<'a> FrameWriter<'a> {
             match outbox.take(&mut frames) {
                 Taken::Frames => {
                     if let Err(error) = self.write(&mut frames).await {
+                        if let Some(delay) = self.link.delay {
+                            // A distant peer's reset arrives after its last responses.
+                            tokio::time::sleep(delay.round_trip()).await;
+                        }
                         return DisconnectReason::Io(error.to_string());
                     }
                 }
@@ -179,18 +239,49 @@ impl<'a> FrameWriter<'a> {
     async fn write(&mut self, frames: &mut Vec<Frame>) -> io::Result<()> {
         frames.drain(..).for_each(|frame| self.batch.push(frame));
         self.batch.seal();
+        self.link.wait_while_blocked().await;
         self.meter.set_sending(true);
-        while self.batch.has_remaining() {
-            let count = self.write.write_buf(&mut self.batch).await?;
-            if count == 0 {
-                return Err(io::ErrorKind::WriteZero.into());
+        let Self { write, batch, meter, link, .. } = self;
+        link.counters.sent.add_plain(batch.remaining());
+        match &mut self.compressor {
+            None => send(write, batch, meter, link).await?,
+            Some(compressor) => {
+                let mut in_turn = 0;
+                while let Some(plain) = batch.chunk().chunks(BLOCK_BYTES_MAX).next() {
+                    let count = plain.len();
+                    send(write, &mut compressor.encode(plain), meter, link).await?;
+                    batch.advance(count);
+                    in_turn += count;
+                    if in_turn >= TURN_BYTES {
+                        // The pings of all connections share this thread.
+                        in_turn = 0;
+                        tokio::task::yield_now().await;
+                    }
+                }
             }
-            self.meter.add_sent(count);
         }
-        self.write.flush().await?;
-        self.meter.set_sending(false);
+        write.flush().await?;
+        meter.set_sending(false);
         Ok(())
     }
+}
+
+/// Writes all of `bytes` to a connection.
+async fn send(
+    write: &mut WriteHalf,
+    bytes: &mut impl Buf,
+    meter: &TrafficMeter,
+    link: &Link,
+) -> io::Result<()> {
+    while bytes.has_remaining() {
+        let count = write.write_buf(bytes).await?;
+        if count == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        meter.add_sent(count);
+        link.counters.sent.add_wire(count);
+    }
+    Ok(())
 }
 
 /// Payloads up to this size are copied next to their headers, which is cheaper than a slice
@@ -284,6 +375,11 @@ mod tests {
         encoded.flat_map(|(header, payload)| [&header[..], &payload].concat()).collect()
     }
 
+    fn compress(frames: &[Frame]) -> Vec<u8> {
+        let (bytes, mut compressor) = (encode(frames), Compressor::default());
+        bytes.chunks(BLOCK_BYTES_MAX).flat_map(|plain| compressor.encode(plain).to_vec()).collect()
+    }
+
     #[test]
     fn batch_yields_all_frames_in_order() {
         let (small, large) = (WRITE_COPY_BYTES_MAX, WRITE_COPY_BYTES_MAX + 1);
@@ -309,16 +405,17 @@ mod tests {
     #[tokio::test]
     async fn frames_are_read_from_pieces_of_any_size() {
         let frames = requests(&[0, 1, 20_000, 300_000, 5]);
-        for size in [1, 7, 23, 24, 25, 4_096, 1 << 20] {
-            let bytes = encode(&frames);
+        let sizes = [1, 7, 23, 24, 25, 4_096, 1 << 20].into_iter();
+        for (size, is_compressed) in sizes.flat_map(|size| [(size, false), (size, true)]) {
+            let bytes = if is_compressed { compress(&frames) } else { encode(&frames) };
             let (mut write, read) = tokio::io::duplex(64 << 10);
             let writer = tokio::spawn(async move {
                 for piece in bytes.chunks(size) {
                     write.write_all(piece).await.expect("written");
                 }
             });
-            let meter = TrafficMeter::default();
-            let mut reader = FrameReader::new(Box::new(read), 1 << 20, &meter);
+            let (meter, link) = (TrafficMeter::default(), Link::for_test(is_compressed));
+            let mut reader = FrameReader::new(Box::new(read), 1 << 20, &meter, &link);
             for frame in &frames {
                 assert!(reader.next().await.expect("a frame") == *frame, "pieces of {size}");
             }
@@ -332,10 +429,24 @@ mod tests {
         let bytes = encode(&requests(&[100]));
         for length in [1, 23, 24, 123] {
             let read = Box::new(std::io::Cursor::new(bytes[..length].to_vec()));
-            let meter = TrafficMeter::default();
-            let mut reader = FrameReader::new(read, 1 << 20, &meter);
+            let (meter, link) = (TrafficMeter::default(), Link::for_test(false));
+            let mut reader = FrameReader::new(read, 1 << 20, &meter, &link);
             assert!(matches!(reader.next().await, Err(ReadError::Truncated)), "{length} bytes");
         }
+    }
+
+    #[tokio::test]
+    async fn only_the_blocks_of_the_next_frame_are_expanded() {
+        let mut bytes = compress(&requests(&[100_000; 50]));
+        assert!(bytes.len() < READ_BYTES, "one read has all frames");
+        bytes.pop();
+        let (meter, link) = (TrafficMeter::default(), Link::for_test(true));
+        let mut reader = FrameReader::new(Box::new(io::Cursor::new(bytes)), 1 << 20, &meter, &link);
+        for _ in 0..49 {
+            reader.next().await.expect("a frame");
+            assert!(reader.buffer.len() < BLOCK_BYTES_MAX);
+        }
+        assert!(matches!(reader.next().await, Err(ReadError::Truncated)));
     }
 
     #[tokio::test]
@@ -343,8 +454,9 @@ mod tests {
         let payload = Bytes::from(vec![0; 100 << 20]);
         let (header, payload) = Frame::Request { id: 1, payload }.encode();
         let bytes = [&header[..], &payload[..1_000]].concat();
-        let meter = TrafficMeter::default();
-        let mut reader = FrameReader::new(Box::new(std::io::Cursor::new(bytes)), 200 << 20, &meter);
+        let (meter, link) = (TrafficMeter::default(), Link::for_test(false));
+        let mut reader =
+            FrameReader::new(Box::new(std::io::Cursor::new(bytes)), 200 << 20, &meter, &link);
         assert!(matches!(reader.next().await, Err(ReadError::Truncated)));
         assert!(reader.buffer.capacity() <= 4 * READ_BYTES, "{}", reader.buffer.capacity());
     }

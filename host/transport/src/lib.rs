@@ -25,14 +25,23 @@
 //! are then disconnected too. [`PeerEvents`] reports both. If this node itself was suspended,
 //! the missed time doesn't count against its peers.
 //!
+//! **Regions.** Nodes name their regions in the handshake. Connections between different regions are
+//! compressed. [`Transport::links`] reports round trips and traffic.
+//!
+//! **Fault injection.** A node can be [cut off](BlockedPeers) from peers, and its connections to other
+//! regions can be [delayed](TransportConfig::delays).
+//!
 //! **Upgrades.** Two nodes use the newest protocol version that both support.
 
 #![forbid(unsafe_code)]
 
 mod backoff;
+mod blocked_peers;
 mod channel;
 mod client;
+mod compression;
 mod config;
+mod delayed_read;
 mod disconnect;
 mod error;
 mod events;
@@ -42,15 +51,19 @@ mod frame_stream;
 mod golden_tests;
 mod handler;
 mod handshake;
+mod link;
+mod link_report;
 mod liveness;
 mod log_limiter;
 mod security;
 mod server;
 mod shared;
 mod tls;
+mod traffic;
 mod transport;
 mod window;
 
+pub use blocked_peers::BlockedPeers;
 pub use channel::{Channel, PerChannel};
 pub use client::ChannelStatus;
 pub use config::{
@@ -61,6 +74,8 @@ pub use disconnect::{DisconnectKind, DisconnectReason, Refusal, RefusalReason};
 pub use error::{CallError, NoResponseReason, SetPeerError, StartError};
 pub use events::{PeerEvent, PeerEvents};
 pub use handler::{PeerInfo, RequestHandler, Responder};
+pub use link_report::{LinkReport, PeerLink};
 pub use security::{ByteStream, ConnectionSecurity, PlainTcp, ReadHalf, StreamFuture, WriteHalf};
 pub use tls::MutualTls;
+pub use traffic::{ByteCounts, RegionTraffic};
 pub use transport::Transport;

@@ -9,12 +9,12 @@ use std::{
 };
 
 use parking_lot::{RwLock, RwLockWriteGuard};
-use stead_model::NodeId;
+use stead_model::{NodeId, Region};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use crate::{
-    RequestHandler, TransportConfig, client::Peer, events::EventQueue, log_limiter::LogLimiter,
-    server::ConnectionRegistry,
+    LinkReport, RequestHandler, TransportConfig, client::Peer, events::EventQueue, link::Link,
+    log_limiter::LogLimiter, server::ConnectionRegistry, traffic::TrafficTable,
 };
 
 type Peers = BTreeMap<NodeId, Arc<Peer>>;
@@ -31,6 +31,7 @@ pub(crate) struct Shared {
     pub(crate) closing: CancellationToken,
     pub(crate) refusal_warnings: LogLimiter,
     peers: RwLock<Peers>,
+    traffic: TrafficTable,
     is_stopping: AtomicBool,
     connections: AtomicU64,
 }
@@ -51,6 +52,7 @@ impl Shared {
             closing: CancellationToken::new(),
             refusal_warnings: LogLimiter::default(),
             peers: RwLock::default(),
+            traffic: TrafficTable::default(),
             is_stopping: AtomicBool::new(false),
             connections: AtomicU64::new(1),
         }
@@ -62,6 +64,23 @@ impl Shared {
 
     pub(crate) fn write_peers(&self) -> RwLockWriteGuard<'_, Peers> {
         self.peers.write()
+    }
+
+    /// Creates the link of a connection whose handshake has succeeded.
+    pub(crate) fn link(&self, node: NodeId, region: Option<Region>, is_compressed: bool) -> Link {
+        Link {
+            node,
+            is_compressed,
+            counters: self.traffic.counters(region.clone()),
+            delay: self.config.delay_to(region.as_ref()),
+            blocked: self.config.blocked.clone(),
+            region,
+        }
+    }
+
+    pub(crate) fn link_report(&self) -> LinkReport {
+        let peers = self.peers.read().values().map(|peer| peer.link()).collect();
+        LinkReport { peers, traffic: self.traffic.read() }
     }
 
     /// The number of this node's next connection.

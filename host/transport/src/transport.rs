@@ -13,8 +13,8 @@ use stead_model::NodeId;
 use tokio::{runtime::Handle, time::timeout};
 
 use crate::{
-    CallError, Channel, ChannelStatus, PeerEvents, RequestHandler, SetPeerError, StartError,
-    TransportConfig,
+    CallError, Channel, ChannelStatus, LinkReport, PeerEvents, RequestHandler, SetPeerError,
+    StartError, TransportConfig,
     client::{self, Peer, PendingCall},
     events::EventQueue,
     server::listen,
@@ -61,7 +61,8 @@ impl Transport {
     }
 
     /// Adds a peer, or changes its address. The control channel connects at once and stays
-    /// connected; the other channels connect with their first call.
+    /// connected; the other channels connect with their first call. To another region, where
+    /// connecting takes long, the channels for the log and for requests connect in advance.
     ///
     /// # Errors
     /// See [`SetPeerError`].
@@ -142,6 +143,12 @@ impl Transport {
     #[must_use]
     pub fn channel_status(&self, node: NodeId, channel: Channel) -> Option<ChannelStatus> {
         self.shared.peer(node).map(|peer| peer.status(channel))
+    }
+
+    /// The round trips to the peers, and the traffic with each region.
+    #[must_use]
+    pub fn links(&self) -> LinkReport {
+        self.shared.link_report()
     }
 
     /// The number of connections that other nodes have to this one.

@@ -1,14 +1,14 @@
 //! Fault injection: cuts this node off from others, to see how the cluster reacts.
 //!
-//! This node drops all TCP and UDP traffic to and from those nodes.
+//! This node drops all datagrams to and from those nodes, and their connections fall silent. So both sides
+//! detect the fault as they would detect a cut network. To cut off a region, each of its nodes blocks all others.
 
 use std::collections::BTreeSet;
 
 use stead_api::ClusterChangeError;
 use stead_gossip::Gossip;
 use stead_model::NodeId;
-
-use crate::membership::node_blocklist::NodeBlocklist;
+use stead_transport::BlockedPeers;
 
 /// The most nodes that a node can be cut off from.
 const NODES_MAX: usize = 1_000;
@@ -19,7 +19,7 @@ pub struct NetworkFaults {
     pub(crate) own_id: NodeId,
     pub(crate) gossip: Gossip,
     /// Checked by the transport.
-    pub(crate) blocked: NodeBlocklist,
+    pub(crate) blocked: BlockedPeers,
 }
 
 impl NetworkFaults {

@@ -13,7 +13,8 @@ use futures::future::BoxFuture;
 use stead_consensus::{Consensus, RaftChannel, RaftTransport, RaftTransportError};
 use stead_model::NodeId;
 use stead_transport::{
-    CallError, Channel, DisconnectReason, PeerInfo, RequestHandler, Responder, Transport,
+    CallError, Channel, DisconnectReason, LinkReport, PeerInfo, RequestHandler, Responder,
+    Transport,
 };
 use tokio::{runtime::Handle, time::Instant};
 
@@ -22,9 +23,6 @@ use super::{
     server::RpcServer,
 };
 use crate::membership::node_blocklist::NodeBlocklist;
-
-/// The longest time until a call to a blocked node fails.
-const CUT_OFF_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends RPC and Raft messages. Created before the transport, which starts when the node is in a
 /// cluster.
@@ -37,18 +35,10 @@ struct Inner {
     transport: OnceLock<Arc<Transport>>,
     /// Raft groups may only act while this node is admitted to the cluster.
     is_raft_open: AtomicBool,
-    /// Fault injection: nodes to which all calls are lost.
-    blocked: NodeBlocklist,
 }
 
 impl NodeTransport {
-    /// Creates the outgoing side. Calls fail before [`Self::connect`].
-    #[must_use]
-    pub fn new(blocked: NodeBlocklist) -> Self {
-        Self(Arc::new(Inner { blocked, ..Inner::default() }))
-    }
-
-    /// Sets the transport.
+    /// Sets the transport. Until then, calls fail.
     pub fn connect(&self, transport: Arc<Transport>) {
         assert!(self.0.transport.set(transport).is_ok(), "the transport starts once");
     }
@@ -81,12 +71,6 @@ impl RpcTransport for NodeTransport {
             let error = RpcError::NotExecuted("this node is in no cluster yet".into());
             return Box::pin(std::future::ready(Err(error)));
         };
-        if self.0.blocked.contains(to) {
-            return Box::pin(async move {
-                tokio::time::sleep_until(deadline.min(Instant::now() + CUT_OFF_TIMEOUT)).await;
-                Err(RpcError::outcome_unknown("fault injection: this node is cut off"))
-            });
-        }
         let call = transport.call(to, Channel::Requests, request, deadline.into_std());
         Box::pin(async move {
             call.await.map_err(|error| match error.may_have_executed() {
@@ -97,6 +81,10 @@ impl RpcTransport for NodeTransport {
                 false => RpcError::NotExecuted(error.to_string()),
             })
         })
+    }
+
+    fn links(&self) -> LinkReport {
+        self.transport().map(|transport| transport.links()).unwrap_or_default()
     }
 }
 
@@ -118,14 +106,6 @@ impl RaftTransport for NodeTransport {
         message: Vec<u8>,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Vec<u8>, RaftTransportError>> {
-        if self.0.blocked.contains(to) {
-            // Like a cut network: nothing returns, not even a refusal.
-            return Box::pin(async move {
-                tokio::time::sleep(timeout).await;
-                let reason = "fault injection: this node is cut off".into();
-                Err(RaftTransportError::Unreachable { node: to, reason })
-            });
-        }
         let is_open = self.0.is_raft_open.load(Ordering::Acquire);
         let Some(transport) = self.0.transport.get().filter(|_| is_open) else {
             let reason = "this node is in no cluster".into();
@@ -158,15 +138,10 @@ pub(crate) struct IncomingMessages {
     /// Runs the requests.
     pub runtime: Handle,
     pub removed: NodeBlocklist,
-    /// Fault injection: nodes whose messages are dropped.
-    pub blocked: NodeBlocklist,
 }
 
 impl RequestHandler for IncomingMessages {
     fn handle(&self, from: &PeerInfo, channel: Channel, message: Bytes, responder: Responder) {
-        if self.blocked.contains(from.node) {
-            return;
-        }
         if channel != Channel::Requests {
             if !self.removed.contains(from.node) {
                 // Not in a task of its own: Raft messages stay in the order of the connection.

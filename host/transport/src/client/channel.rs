@@ -1,11 +1,19 @@
 //! One channel to one peer. It outlives its connections.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use parking_lot::Mutex;
 use stead_model::NodeId;
-use tokio::sync::{Notify, oneshot};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 
-use super::call_queue::{CallQueue, Cancelled, Unfinished};
+use super::{
+    call_queue::{CallQueue, Cancelled, Unfinished},
+    round_trips::RoundTrips,
+};
 use crate::{
     CallError, Channel, ChannelLimits, DisconnectReason, NoResponseReason,
     frame::{Failure, Frame, HEADER_BYTES},
@@ -64,6 +72,7 @@ struct State {
     /// The epoch of the connected process.
     epoch: Option<u64>,
     sends_ping: bool,
+    round_trips: RoundTrips,
     sends_goodbye: bool,
     signal: Option<Signal>,
     /// This node is stopping: sent calls may complete, new ones fail.
@@ -92,6 +101,7 @@ impl PeerChannel {
             payload_max: limits.payload_bytes_max as usize,
             epoch: None,
             sends_ping: false,
+            round_trips: RoundTrips::new(Instant::now()),
             sends_goodbye: false,
             signal: None,
             is_draining: false,
@@ -180,6 +190,15 @@ impl PeerChannel {
         self.signalled.notify_one();
     }
 
+    /// Connects without waiting for the first call.
+    pub(super) fn connect_in_advance(&self) {
+        let mut state = self.state.lock();
+        if state.connection == Connection::Unused {
+            state.connection = Connection::Connecting;
+            self.signalled.notify_one();
+        }
+    }
+
     /// The peer has connected to this node, in the process with this epoch. So the peer is
     /// alive, and a connection to an earlier process is dead.
     pub(super) fn mark_peer_alive(&self, epoch: u64) {
@@ -216,6 +235,11 @@ impl PeerChannel {
             | Connection::Connected
             | Connection::Closed(_) => None,
         }
+    }
+
+    /// The present round trip, if there is a connection.
+    pub(super) fn round_trip(&self) -> Option<Duration> {
+        self.state.lock().round_trips.median()
     }
 
     pub(super) fn status(&self) -> ChannelStatus {
@@ -288,6 +312,7 @@ impl PeerChannel {
         let mut state = self.state.lock();
         state.connection = next;
         state.epoch = None;
+        state.round_trips = RoundTrips::new(Instant::now());
         // The peer's next process may have a higher limit.
         state.payload_max = self.limits.payload_bytes_max as usize;
         let Unfinished { queued, sent } = state.calls.remove_all();
@@ -324,7 +349,10 @@ impl PeerChannel {
                 };
                 self.complete(id, Err(error))
             }
-            Frame::Pong => Ok(()),
+            Frame::Pong { stamp } => {
+                self.state.lock().round_trips.record(stamp, Instant::now());
+                Ok(())
+            }
             Frame::Goodbye => {
                 let mut state = self.state.lock();
                 state.connection = Connection::PeerStopping;
@@ -335,7 +363,7 @@ impl PeerChannel {
                 self.outbox_changed.notify_one();
                 Ok(())
             }
-            Frame::Request { .. } | Frame::Ping => {
+            Frame::Request { .. } | Frame::Ping { .. } => {
                 Err(DisconnectReason::ProtocolError("a server sent a request".to_owned()))
             }
         }
@@ -362,7 +390,7 @@ impl Outbox for PeerChannel {
     fn take(&self, frames: &mut Vec<Frame>) -> Taken {
         let mut state = self.state.lock();
         if std::mem::take(&mut state.sends_ping) {
-            frames.push(Frame::Ping);
+            frames.push(Frame::Ping { stamp: state.round_trips.stamp(Instant::now()) });
         }
         if std::mem::take(&mut state.sends_goodbye) {
             frames.push(Frame::Goodbye);

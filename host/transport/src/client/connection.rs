@@ -111,6 +111,13 @@ impl ChannelTask<'_> {
         }
         info!(node = %node.short(), epoch, %address, "connected to a peer");
         self.reported = None;
+        let region = &connection.link.region;
+        self.peer.set_region(region.clone());
+        if self.shared.config.is_other_region(region.as_ref()) {
+            // Otherwise a new leader's first append would wait three round trips for a connection.
+            self.peer.channel(Channel::Log).connect_in_advance();
+            self.peer.channel(Channel::Requests).connect_in_advance();
+        }
         let protocol = connection.protocol;
         self.shared.events.push(PeerEvent::Connected { node, epoch, address, protocol });
         self.peer.data_channels().for_each(|channel| channel.signal(Signal::ConnectNow));
@@ -157,8 +164,8 @@ impl ChannelTask<'_> {
         let config = &self.shared.config;
         let payload_max = config.limits.get(self.kind).payload_bytes_max;
         let meter = TrafficMeter::default();
-        let mut reader = FrameReader::new(connection.read, payload_max, &meter);
-        let mut writer = FrameWriter::new(connection.write, &meter);
+        let mut reader = FrameReader::new(connection.read, payload_max, &meter, &connection.link);
+        let mut writer = FrameWriter::new(connection.write, &meter, &connection.link);
         let receive = async {
             let mut peer_is_stopping = false;
             loop {

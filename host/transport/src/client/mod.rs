@@ -4,6 +4,7 @@ mod call_queue;
 mod channel;
 mod connection;
 mod peer;
+mod round_trips;
 
 pub use channel::ChannelStatus;
 pub(crate) use connection::run;

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stead_model::NodeId;
+use stead_model::{NodeId, Region};
 use tokio::{sync::oneshot, time::timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -12,12 +12,13 @@ use super::{
     call_queue::Cancelled,
     channel::{ChannelStatus, PeerChannel, Signal},
 };
-use crate::{CallError, Channel, ChannelLimits, DisconnectReason, PerChannel};
+use crate::{CallError, Channel, ChannelLimits, DisconnectReason, PeerLink, PerChannel};
 
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) node: NodeId,
     address: Mutex<SocketAddr>,
+    region: Mutex<Option<Region>>,
     channels: PerChannel<PeerChannel>,
     /// Cancelled when the peer is removed or this node stops.
     pub(crate) removed: CancellationToken,
@@ -32,7 +33,7 @@ impl Peer {
     ) -> Self {
         let channels =
             PerChannel::from_fn(|channel| PeerChannel::new(node, channel, *limits.get(channel)));
-        Self { node, address: Mutex::new(address), channels, removed }
+        Self { node, address: Mutex::new(address), region: Mutex::default(), channels, removed }
     }
 
     pub(super) fn channel(&self, channel: Channel) -> &PeerChannel {
@@ -59,6 +60,15 @@ impl Peer {
             let reason = DisconnectReason::AddressChanged(address);
             self.channels().for_each(|channel| channel.signal(Signal::Disconnect(reason.clone())));
         }
+    }
+
+    pub(super) fn set_region(&self, region: Option<Region>) {
+        *self.region.lock() = region;
+    }
+
+    pub(crate) fn link(&self) -> PeerLink {
+        let round_trip = self.channel(Channel::Control).round_trip();
+        PeerLink { node: self.node, region: self.region.lock().clone(), round_trip }
     }
 
     /// The peer has connected to this node, in the process with this epoch.

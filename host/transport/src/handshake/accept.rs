@@ -2,13 +2,20 @@
 
 use std::net::SocketAddr;
 
-use tokio::{io::AsyncWriteExt, net::TcpStream};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::{sleep, timeout},
+};
 
-use super::messages::{HandshakeError, Hello, Response, Welcome};
+use super::messages::{HandshakeError, Hello, RegionInfo, Response, Welcome};
 use crate::{
-    ByteStream, Channel, PeerInfo, ReadHalf, Refusal, RefusalReason, WriteHalf,
+    ByteStream, Channel, PeerInfo, ReadHalf, Refusal, RefusalReason, WriteHalf, link::Link,
     server::Registration, shared::Shared,
 };
+
+/// The round trips until a client has its welcome: for TCP, for TLS, and for the hello.
+const CONNECT_ROUND_TRIPS: u32 = 3;
 
 /// An accepted connection of a client.
 pub(crate) struct ServerConnection {
@@ -19,6 +26,7 @@ pub(crate) struct ServerConnection {
     pub(crate) registration: Registration,
     /// The largest response that the client accepts.
     pub(crate) payload_max: u32,
+    pub(crate) link: Link,
 }
 
 /// Reads the client's hello, and accepts or refuses the connection.
@@ -28,10 +36,45 @@ pub(crate) async fn accept(
     address: SocketAddr,
 ) -> Result<ServerConnection, HandshakeError> {
     stream.set_nodelay(true)?;
+    let limit = shared.config.timing.handshake_timeout;
+    let receive = timeout(limit, async {
+        let mut stream = shared.config.security.accept(stream).await?;
+        Hello::read(&mut stream.read).await.map(|hello| (stream, hello))
+    });
+    let (mut stream, hello) = receive.await.map_err(|_| HandshakeError::Timeout)??;
+    inject_faults(shared, &hello, &mut stream.read).await?;
+    let respond = timeout(limit, respond(shared, stream, hello, address));
+    respond.await.map_err(|_| HandshakeError::Timeout)?
+}
+
+/// Holds a handshake back. Only the hello tells who the client is, so the delays of all steps pass here.
+async fn inject_faults(
+    shared: &Shared,
+    hello: &Hello,
+    read: &mut ReadHalf,
+) -> Result<(), HandshakeError> {
     let config = &shared.config;
-    let stream = config.security.accept(stream).await?;
-    let ByteStream { mut read, mut write } = stream;
-    let hello = Hello::read(&mut read).await?;
+    // The client must give up first: a cut network closes no connection.
+    tokio::select! {
+        biased;
+        () = config.blocked.wait_for(hello.node) => {}
+        _ = timeout(config.timing.handshake_timeout * 2, read.read_u8()) => {
+            return Err(HandshakeError::Blocked);
+        }
+    }
+    if let Some(delay) = config.delay_to(hello.info.region.as_ref()) {
+        sleep(delay.round_trip() * CONNECT_ROUND_TRIPS).await;
+    }
+    Ok(())
+}
+
+async fn respond(
+    shared: &Shared,
+    ByteStream { read, mut write }: ByteStream,
+    hello: Hello,
+    address: SocketAddr,
+) -> Result<ServerConnection, HandshakeError> {
+    let config = &shared.config;
     let refusal =
         |(reason, message)| Refusal { reason, cluster: config.cluster, node: config.node, message };
     let (version, channel, registration) = match check(shared, &hello) {
@@ -44,6 +87,7 @@ pub(crate) async fn accept(
         }
     };
     let limits = config.limits.get(channel);
+    let compresses = hello.info.compresses && config.is_other_region(hello.info.region.as_ref());
     let welcome = Welcome {
         version,
         cluster: config.cluster,
@@ -52,12 +96,14 @@ pub(crate) async fn accept(
         payload_bytes_max: limits.payload_bytes_max,
         window_calls: limits.window_calls,
         window_bytes: limits.window_bytes,
+        info: RegionInfo { region: config.region.clone(), compresses },
     };
     write.write_all(&Response::Welcome(welcome).encode()).await?;
     write.flush().await?;
     let client = PeerInfo { node: hello.node, epoch: hello.epoch, address, protocol: version };
     let payload_max = hello.payload_bytes_max;
-    Ok(ServerConnection { read, write, client, channel, registration, payload_max })
+    let link = shared.link(hello.node, hello.info.region, compresses);
+    Ok(ServerConnection { read, write, client, channel, registration, payload_max, link })
 }
 
 /// Decides whether to accept a connection. Returns its protocol version, its channel and its

@@ -5,9 +5,9 @@ use std::{io, net::SocketAddr, time::Duration};
 use stead_model::NodeId;
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::timeout};
 
-use super::messages::{HandshakeError, Hello, Response, Welcome};
+use super::messages::{HandshakeError, Hello, RegionInfo, Response, Welcome};
 use crate::{
-    ByteStream, Channel, DisconnectReason, ReadHalf, WriteHalf, frame::HEADER_BYTES,
+    ByteStream, Channel, DisconnectReason, ReadHalf, WriteHalf, frame::HEADER_BYTES, link::Link,
     shared::Shared, window::Window,
 };
 
@@ -22,6 +22,7 @@ pub(crate) struct ClientConnection {
     pub(crate) payload_max: u32,
     /// The flow-control window that both nodes allow.
     pub(crate) window: Window,
+    pub(crate) link: Link,
 }
 
 /// Opens a connection to `server`.
@@ -33,7 +34,10 @@ pub(crate) async fn connect(
 ) -> Result<ClientConnection, DisconnectReason> {
     let timing = &shared.config.timing;
     let timed_out = |timeout: Duration| DisconnectReason::ConnectTimeout { address, timeout };
-    let stream = timeout(timing.connect_timeout, open_stream(address));
+    let stream = timeout(timing.connect_timeout, async {
+        shared.config.blocked.wait_for(server).await;
+        open_stream(address).await
+    });
     let stream = stream.await.map_err(|_| timed_out(timing.connect_timeout))??;
     let connection =
         timeout(timing.handshake_timeout, greet(shared, stream, server, address, channel));
@@ -74,6 +78,7 @@ async fn greet(
         channel: channel.code(),
         connection: shared.next_connection(),
         payload_bytes_max: limits.payload_bytes_max,
+        info: RegionInfo { region: config.region.clone(), compresses: true },
     };
     write.write_all(&hello.encode()).await.map_err(HandshakeError::Io)?;
     write.flush().await.map_err(HandshakeError::Io)?;
@@ -94,8 +99,9 @@ async fn greet(
             .min(welcome.window_bytes)
             .max(u64::from(payload_max) + HEADER_BYTES as u64),
     };
-    let Welcome { epoch, version: protocol, .. } = welcome;
-    Ok(ClientConnection { read, write, epoch, protocol, payload_max, window })
+    let Welcome { epoch, version: protocol, info, .. } = welcome;
+    let link = shared.link(server, info.region, info.compresses);
+    Ok(ClientConnection { read, write, epoch, protocol, payload_max, window, link })
 }
 
 /// Checks what the server should have checked.

@@ -13,12 +13,13 @@
 //! | 14..18 | CRC-32C of header and body | CRC-32C of header and body |
 //!
 //! Bodies are encoded with postcard. Later versions may append fields; older ones ignore them.
+//! A node with a region appends a [`RegionInfo`] to its hello and to its welcome.
 
 use std::io;
 
 use bytes::{Buf, BufMut};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use stead_model::{ClusterId, NodeId};
+use stead_model::{ClusterId, NodeId, Region};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::{DisconnectReason, ProtocolVersions, Refusal, RefusalReason};
@@ -31,6 +32,8 @@ const HELLO: [u8; 8] = *b"STEADhlo";
 const RESPONSE: [u8; 8] = *b"STEADans";
 const WELCOME: u16 = 1;
 const REFUSAL: u16 = 2;
+/// The bit for LZ4 among the methods of compression.
+const LZ4: u8 = 1;
 
 /// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +52,10 @@ pub(crate) enum HandshakeError {
     UnknownKind(u16),
     #[error("{0}")]
     Refused(Refusal),
+    #[error("the handshake timed out")]
+    Timeout,
+    #[error("fault injection: this node is cut off from the client")]
+    Blocked,
 }
 
 impl From<HandshakeError> for DisconnectReason {
@@ -96,8 +103,19 @@ impl RawMessage {
         Ok(Self { first, second, body })
     }
 
-    fn encode(magic: [u8; 8], first: u16, second: u16, body: &impl Serialize) -> Vec<u8> {
-        let body = postcard::to_stdvec(body).expect("plain data can be encoded");
+    fn encode(
+        magic: [u8; 8],
+        [first, second]: [u16; 2],
+        body: &impl Serialize,
+        info: &RegionInfo,
+    ) -> Vec<u8> {
+        let body = match &info.region {
+            Some(region) => {
+                postcard::to_stdvec(&(body, region.as_str(), if info.compresses { LZ4 } else { 0 }))
+            }
+            None => postcard::to_stdvec(body),
+        };
+        let body = body.expect("plain data can be encoded");
         let length = u16::try_from(body.len()).expect("all fields of a body are short");
         let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
         bytes.put_slice(&magic);
@@ -110,10 +128,24 @@ impl RawMessage {
     }
 
     /// Decodes the body's known fields.
-    fn decode<T: DeserializeOwned>(&self) -> Result<T, HandshakeError> {
-        let (body, _later_fields) = postcard::take_from_bytes(&self.body)?;
-        Ok(body)
+    fn decode<T: DeserializeOwned>(&self) -> Result<(T, RegionInfo), HandshakeError> {
+        let (body, rest) = postcard::take_from_bytes(&self.body)?;
+        let info = match postcard::take_from_bytes::<(&str, u8)>(rest) {
+            Ok(((region, methods), _later_fields)) => {
+                RegionInfo { region: region.parse().ok(), compresses: methods & LZ4 != 0 }
+            }
+            Err(_) => RegionInfo::default(),
+        };
+        Ok((body, info))
     }
+}
+
+/// What a node with a region adds to its message: the region's name, and a bit for each method of compression.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct RegionInfo {
+    pub(crate) region: Option<Region>,
+    /// In a hello, whether the client can compress. In a welcome, whether both directions are compressed.
+    pub(crate) compresses: bool,
 }
 
 /// The client's message.
@@ -133,6 +165,7 @@ pub(crate) struct Hello {
     pub(crate) connection: u64,
     /// The largest response that the client accepts.
     pub(crate) payload_bytes_max: u32,
+    pub(crate) info: RegionInfo,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -157,12 +190,12 @@ impl Hello {
             connection: self.connection,
             payload_bytes_max: self.payload_bytes_max,
         };
-        RawMessage::encode(HELLO, self.protocol.min, self.protocol.max, &body)
+        RawMessage::encode(HELLO, [self.protocol.min, self.protocol.max], &body, &self.info)
     }
 
     pub(crate) async fn read(from: &mut (impl AsyncRead + Unpin)) -> Result<Self, HandshakeError> {
         let message = RawMessage::read(HELLO, from).await?;
-        let body: HelloBody = message.decode()?;
+        let (body, info): (HelloBody, _) = message.decode()?;
         Ok(Self {
             protocol: ProtocolVersions { min: message.first, max: message.second },
             cluster: ClusterId(body.cluster),
@@ -172,6 +205,7 @@ impl Hello {
             channel: body.channel,
             connection: body.connection,
             payload_bytes_max: body.payload_bytes_max,
+            info,
         })
     }
 }
@@ -196,6 +230,7 @@ pub(crate) struct Welcome {
     pub(crate) payload_bytes_max: u32,
     pub(crate) window_calls: u32,
     pub(crate) window_bytes: u64,
+    pub(crate) info: RegionInfo,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -228,7 +263,7 @@ impl Response {
                     window_calls: welcome.window_calls,
                     window_bytes: welcome.window_bytes,
                 };
-                RawMessage::encode(RESPONSE, WELCOME, welcome.version, &body)
+                RawMessage::encode(RESPONSE, [WELCOME, welcome.version], &body, &welcome.info)
             }
             Self::Refused(refusal) => {
                 let mut message = refusal.message.clone();
@@ -239,7 +274,7 @@ impl Response {
                     node: refusal.node.get(),
                     message,
                 };
-                RawMessage::encode(RESPONSE, REFUSAL, 0, &body)
+                RawMessage::encode(RESPONSE, [REFUSAL, 0], &body, &RegionInfo::default())
             }
         }
     }
@@ -248,7 +283,7 @@ impl Response {
         let message = RawMessage::read(RESPONSE, from).await?;
         match message.first {
             WELCOME => {
-                let body: WelcomeBody = message.decode()?;
+                let (body, info): (WelcomeBody, _) = message.decode()?;
                 Ok(Self::Welcome(Welcome {
                     version: message.second,
                     cluster: ClusterId(body.cluster),
@@ -257,10 +292,11 @@ impl Response {
                     payload_bytes_max: body.payload_bytes_max,
                     window_calls: body.window_calls,
                     window_bytes: body.window_bytes,
+                    info,
                 }))
             }
             REFUSAL => {
-                let body: RefusalBody = message.decode()?;
+                let (body, _): (RefusalBody, _) = message.decode()?;
                 // The message goes to the log: no line breaks or escape sequences.
                 let printable = body.message.chars().filter(|c| !c.is_control()).collect();
                 Ok(Self::Refused(Refusal {

@@ -8,4 +8,4 @@ pub(crate) use accept::{ServerConnection, accept};
 pub(crate) use connect::{ClientConnection, connect};
 pub(crate) use messages::HandshakeError;
 #[cfg(test)]
-pub(crate) use messages::{Hello, Response, Welcome};
+pub(crate) use messages::{Hello, RegionInfo, Response, Welcome};

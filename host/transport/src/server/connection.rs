@@ -43,13 +43,14 @@ impl Drop for CloseOnDrop {
 }
 
 async fn exchange_frames(shared: &Shared, connection: ServerConnection) -> DisconnectReason {
-    let ServerConnection { read, write, client, channel, registration, payload_max } = connection;
+    let ServerConnection { read, write, client, channel, registration, payload_max, link } =
+        connection;
     let (limits, timing) = (shared.config.limits.get(channel), &shared.config.timing);
     let responses = Arc::new(ResponseQueue::new(limits, payload_max));
     let _close = CloseOnDrop(Arc::clone(&responses));
     let meter = TrafficMeter::default();
-    let mut reader = FrameReader::new(read, limits.payload_bytes_max, &meter);
-    let mut writer = FrameWriter::new(write, &meter);
+    let mut reader = FrameReader::new(read, limits.payload_bytes_max, &meter, &link);
+    let mut writer = FrameWriter::new(write, &meter, &link);
     let receive = async {
         let mut last_id = 0;
         loop {
@@ -60,15 +61,15 @@ async fn exchange_frames(shared: &Shared, connection: ServerConnection) -> Disco
                     let error = format!("request {id} came after request {last_id}");
                     return DisconnectReason::ProtocolError(error);
                 }
-                Ok(Frame::Ping) => {
-                    responses.send_pong();
+                Ok(Frame::Ping { stamp }) => {
+                    responses.send_pong(stamp);
                     continue;
                 }
                 Ok(Frame::Goodbye) => {
                     responses.receive_goodbye();
                     continue;
                 }
-                Ok(Frame::Response { .. } | Frame::NoResponse { .. } | Frame::Pong) => {
+                Ok(Frame::Response { .. } | Frame::NoResponse { .. } | Frame::Pong { .. }) => {
                     return DisconnectReason::ProtocolError("a client sent a response".to_owned());
                 }
                 Err(error) => return error.into(),

@@ -9,7 +9,7 @@ use std::{
 
 use tokio::{
     net::{TcpListener, TcpStream},
-    time::{sleep, timeout},
+    time::sleep,
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
@@ -48,16 +48,15 @@ async fn run_connection(
 ) {
     let connection = async {
         let handshake = handshake::accept(&shared, stream, address);
-        let handshake = timeout(shared.config.timing.handshake_timeout, handshake);
         let accepted = guard.0.aborted.run_until_cancelled(handshake).await;
         drop(guard);
         match accepted {
-            Some(Ok(Ok(connection))) => serve(&shared, connection).await,
-            Some(Ok(Err(HandshakeError::Refused(refusal)))) if is_expected(refusal.reason) => {
+            Some(Ok(connection)) => serve(&shared, connection).await,
+            Some(Err(HandshakeError::Refused(refusal))) if is_expected(refusal.reason) => {
                 debug!(%address, %refusal, "refused a connection");
             }
-            Some(Ok(Err(error))) => warn_refused(&shared, address, &error.to_string()),
-            Some(Err(_)) => warn_refused(&shared, address, "the handshake timed out"),
+            Some(Err(error @ HandshakeError::Blocked)) => debug!(%address, %error, "no response"),
+            Some(Err(error)) => warn_refused(&shared, address, &error.to_string()),
             None => warn_refused(&shared, address, "too many concurrent handshakes"),
         }
     };

@@ -18,8 +18,8 @@ struct State {
     response_bytes: u64,
     /// Requests whose response was not sent yet.
     open_requests: Window,
-    /// One pong answers any number of pings, so that pings can't fill the queue.
-    sends_pong: bool,
+    /// One pong answers any number of pings, so that pings can't fill the queue. It has the latest stamp.
+    pong: Option<u64>,
     sends_goodbye: bool,
     /// The client sends no further requests.
     client_said_goodbye: bool,
@@ -100,8 +100,8 @@ impl ResponseQueue {
         open.calls >= self.window.calls || open.bytes >= self.window.bytes
     }
 
-    pub(super) fn send_pong(&self) {
-        self.state.lock().sends_pong = true;
+    pub(super) fn send_pong(&self, stamp: u64) {
+        self.state.lock().pong = Some(stamp);
         self.changed.notify_one();
     }
 
@@ -126,8 +126,8 @@ impl ResponseQueue {
 impl Outbox for ResponseQueue {
     fn take(&self, frames: &mut Vec<Frame>) -> Taken {
         let mut state = self.state.lock();
-        if std::mem::take(&mut state.sends_pong) {
-            frames.push(Frame::Pong);
+        if let Some(stamp) = state.pong.take() {
+            frames.push(Frame::Pong { stamp });
         }
         if std::mem::take(&mut state.sends_goodbye) {
             frames.push(Frame::Goodbye);
@@ -194,10 +194,10 @@ mod tests {
     #[test]
     fn one_pong_answers_many_pings() {
         let queue = small_queue();
-        for _ in 0..1_000 {
-            queue.send_pong();
+        for stamp in 0..1_000 {
+            queue.send_pong(stamp);
         }
-        assert_eq!(take(&queue), [Frame::Pong]);
+        assert_eq!(take(&queue), [Frame::Pong { stamp: 999 }]);
         assert_eq!(take(&queue), []);
     }
 }
