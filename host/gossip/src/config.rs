@@ -7,6 +7,8 @@ use std::{
     time::Duration,
 };
 
+use stead_model::RoundTrip;
+
 use crate::packet::{HEADER_BYTES, IDENTIFY_BYTES};
 
 /// The limit of seed addresses, and of concurrent identify requests.
@@ -57,6 +59,9 @@ pub struct Config {
     /// [`Self::suspicion_timeout`], because a broken connection also speaks against the node.
     /// Default 120 ms.
     pub urgent_suspicion_timeout: Duration,
+    /// Whether this node probes a node itself before it believes another node's report that the node
+    /// is down. Default false.
+    pub verifies_reports: bool,
     /// The time in which a node has to respond to an identify request. The request is sent three
     /// times. Default 600 ms.
     pub identify_timeout: Duration,
@@ -107,6 +112,7 @@ impl Default for Config {
             packet_bytes_max: PACKET_BYTES_LIMIT,
             urgent_probe_timeout: Duration::from_millis(120),
             urgent_suspicion_timeout: Duration::from_millis(120),
+            verifies_reports: false,
             identify_timeout: Duration::from_millis(600),
             pause_threshold: Duration::from_millis(500),
             leave_messages: 3,
@@ -116,6 +122,26 @@ impl Default for Config {
 }
 
 impl Config {
+    /// The defaults, extended for the longest round trip between two nodes.
+    #[must_use]
+    pub fn for_round_trip(round_trip: RoundTrip) -> Self {
+        let base = Self::default();
+        Self {
+            // A direct probe takes one round trip, and the probe through another node two more.
+            probe_interval: round_trip.extend(base.probe_interval, 3),
+            probe_timeout: round_trip.extend(base.probe_timeout, 1),
+            // The suspicion and its refutation may both travel through other nodes.
+            suspicion_timeout: round_trip.extend(base.suspicion_timeout, 3),
+            urgent_probe_timeout: round_trip.extend(base.urgent_probe_timeout, 2),
+            urgent_suspicion_timeout: round_trip.extend(base.urgent_suspicion_timeout, 2),
+            // Each of three attempts may take three round trips: with a secret, the first packet in
+            // each direction is challenged and sent again.
+            identify_timeout: round_trip.extend(base.identify_timeout, 9),
+            verifies_reports: !round_trip.0.is_zero(),
+            ..base
+        }
+    }
+
     /// Checks all settings.
     ///
     /// # Errors
@@ -140,8 +166,8 @@ impl Config {
         let rule = "less than half of probe_interval";
         let is_valid = self.probe_timeout * 2 < self.probe_interval;
         check("probe_timeout", self.probe_timeout, is_valid, rule)?;
-        let is_valid = self.pause_threshold >= self.probe_interval;
-        check("pause_threshold", self.pause_threshold, is_valid, "at least probe_interval")?;
+        let is_valid = self.pause_threshold >= self.gossip_interval;
+        check("pause_threshold", self.pause_threshold, is_valid, "at least gossip_interval")?;
         let range = self.suspicion_timeout * 2..=Duration::from_secs(86_400);
         let rule = "at least twice suspicion_timeout, and at most a day";
         check_range("down_retention", self.down_retention, range, rule)?;
@@ -211,6 +237,15 @@ mod tests {
     #[test]
     fn defaults_are_valid() {
         assert_eq!(Config::default().check(), Ok(()));
+    }
+
+    #[test]
+    fn every_round_trip_gives_valid_settings() {
+        assert_eq!(Config::for_round_trip(RoundTrip::default()), Config::default());
+        for ms in [1, 30, 150, 1_000, 5_000] {
+            let config = Config::for_round_trip(RoundTrip(Duration::from_millis(ms)));
+            assert_eq!(config.check(), Ok(()), "{ms} ms");
+        }
     }
 
     #[test]

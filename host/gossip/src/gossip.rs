@@ -13,7 +13,7 @@ use std::{
 };
 
 use stead_auth::Secret;
-use stead_model::{ClusterId, NodeId};
+use stead_model::{ClusterId, LinkDelays, NodeId};
 use tokio::{
     sync::{broadcast, mpsc, oneshot},
     time::timeout,
@@ -22,6 +22,7 @@ use tokio::{
 use crate::{
     config::{Config, SEEDS_MAX},
     counters::Counters,
+    delay_line::DelayLine,
     error::{GossipError, IdentifyError},
     events::{IdentifiedNode, MemberList, SequencedEvent},
     identity::Identity,
@@ -54,6 +55,8 @@ pub struct GossipOptions {
     pub seed: u64,
     /// The cluster's secret. Without it, packets are neither encrypted nor authenticated.
     pub secret: Option<Secret>,
+    /// Fault injection: delays the datagrams from other regions. Older releases drop this node's datagrams then.
+    pub delays: Option<LinkDelays>,
 }
 
 /// The running gossip of a node.
@@ -91,7 +94,7 @@ impl Gossip {
     /// # Errors
     /// [`GossipError::Config`] or [`GossipError::Start`].
     pub fn start(options: GossipOptions) -> Result<Self, GossipError> {
-        let GossipOptions { mut config, identity, cluster, socket, seed, secret } = options;
+        let GossipOptions { mut config, identity, cluster, socket, seed, secret, delays } = options;
         let sessions = secret.as_ref().map(Sessions::new);
         if sessions.is_some() {
             config.packet_bytes_max =
@@ -108,8 +111,16 @@ impl Gossip {
             is_running: true,
         }));
         let weak_events = events.downgrade();
-        let worker =
-            Worker::new(swim, sessions, socket, command_queue, events, Arc::clone(&shared))?;
+        let delay_line = DelayLine::new(delays);
+        let worker = Worker::new(
+            swim,
+            sessions,
+            delay_line,
+            socket,
+            command_queue,
+            events,
+            Arc::clone(&shared),
+        )?;
         let thread = std::thread::Builder::new()
             .name("stead-gossip".to_owned())
             .spawn(move || worker.run())

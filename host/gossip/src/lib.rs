@@ -2,6 +2,7 @@
 //!
 //! Every node probes another one four times a second and passes on what it knows of the rest.
 //! A node that nobody can reach is suspected, then declared down, after about a second.
+//! Between regions, both take [some round trips longer](Config::for_round_trip).
 //! **Membership is a hint.** It helps to find nodes and to start elections early. Consensus
 //! alone decides who leads, and wrong membership never causes data loss or two writers.
 //!
@@ -16,6 +17,7 @@
 
 mod config;
 mod counters;
+mod delay_line;
 mod error;
 mod events;
 mod gossip;

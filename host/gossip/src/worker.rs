@@ -5,7 +5,7 @@ use std::{
     io,
     net::{SocketAddr, UdpSocket},
     sync::Arc,
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use parking_lot::Mutex;
@@ -19,6 +19,7 @@ use tokio::{
 
 use crate::{
     counters::Counters,
+    delay_line::DelayLine,
     error::{EnterError, GossipError, IdentifyError},
     events::{IdentifiedNode, MemberList, MembershipEvent, SequencedEvent},
     sessions::{Received, Sessions},
@@ -96,6 +97,7 @@ struct State {
     /// `None` without a secret.
     sessions: Option<Sessions>,
     warned_at: Option<Instant>,
+    delay_line: DelayLine,
     /// A duplicate of the runtime's socket. It can be read before the timers are checked, also if
     /// the runtime has not noticed new data yet.
     socket: UdpSocket,
@@ -139,6 +141,7 @@ impl Worker {
     pub(crate) fn new(
         swim: Swim,
         sessions: Option<Sessions>,
+        delay_line: DelayLine,
         socket: UdpSocket,
         commands: mpsc::Receiver<Command>,
         events: broadcast::Sender<SequencedEvent>,
@@ -152,6 +155,7 @@ impl Worker {
             swim,
             sessions,
             warned_at: None,
+            delay_line,
             socket: duplicate,
             is_ipv6: socket.local_addr().map_err(GossipError::start)?.is_ipv6(),
             events,
@@ -196,6 +200,7 @@ impl State {
             // Datagrams come before timers: after a suspension, responses that have arrived
             // meanwhile must count.
             socket_state = self.read_socket();
+            self.handle_delayed_datagrams();
             match wakeup {
                 Wakeup::Closed => break,
                 Wakeup::Command(command) => self.handle_command(command),
@@ -218,7 +223,8 @@ impl State {
         socket: &tokio::net::UdpSocket,
         commands: &mut mpsc::Receiver<Command>,
     ) -> io::Result<Wakeup> {
-        let deadline = self.swim.next_deadline();
+        let deadline =
+            self.swim.next_deadline().into_iter().chain(self.delay_line.next_due()).min();
         let at = self.started + deadline.unwrap_or_default();
         tokio::select! {
             ready = socket.readable() => {
@@ -248,7 +254,12 @@ impl State {
                 Ok((_, from)) if self.blocked.contains(&from) => {}
                 Ok((length, from)) => {
                     let bytes = buffer.get(..length).unwrap_or_default();
-                    self.handle_datagram(from, bytes);
+                    let now = self.now();
+                    if let Some(bytes) =
+                        self.delay_line.receive(from, bytes, now, SystemTime::now())
+                    {
+                        self.handle_datagram(from, bytes);
+                    }
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     return SocketState::Empty;
@@ -261,6 +272,15 @@ impl State {
             }
         }
         SocketState::HasMore
+    }
+
+    fn handle_delayed_datagrams(&mut self) {
+        let now = self.now();
+        while let Some((from, bytes)) = self.delay_line.pop_due(now) {
+            if !self.blocked.contains(&from) {
+                self.handle_datagram(from, &bytes);
+            }
+        }
     }
 
     fn handle_datagram(&mut self, from: SocketAddr, bytes: &[u8]) {
@@ -285,9 +305,10 @@ impl State {
             SocketAddr::V4(to) if self.is_ipv6 => (to.ip().to_ipv6_mapped(), to.port()).into(),
             SocketAddr::V4(_) | SocketAddr::V6(_) => to,
         };
+        let datagram = self.delay_line.label(datagram, SystemTime::now());
         // The protocol tolerates lost datagrams.
         if !self.blocked.contains(&to)
-            && let Err(error) = self.socket.send_to(datagram, destination)
+            && let Err(error) = self.socket.send_to(&datagram, destination)
         {
             tracing::debug!(%error, %to, "can't send a datagram");
         }

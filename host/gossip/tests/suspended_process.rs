@@ -31,8 +31,16 @@ fn start(node: u128) -> Gossip {
     // Long enough for a busy machine.
     let config = Config { suspicion_timeout: Duration::from_secs(2), ..Config::default() };
     let (cluster, seed) = (Some(CLUSTER), node as u64);
-    Gossip::start(GossipOptions { config, identity, cluster, socket, seed, secret: None })
-        .expect("started")
+    Gossip::start(GossipOptions {
+        config,
+        identity,
+        cluster,
+        socket,
+        seed,
+        secret: None,
+        delays: None,
+    })
+    .expect("started")
 }
 
 /// The process that the test below suspends: node 3, until its standard input ends.

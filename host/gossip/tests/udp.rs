@@ -9,7 +9,7 @@ use stead_gossip::{
     Config, Gossip, GossipError, GossipOptions, IdentifyError, Identity, Liveness, MemberList,
     MembershipEvent, Update, Zone,
 };
-use stead_model::{ClusterId, NodeId};
+use stead_model::{ClusterId, LinkDelays, NodeId, RoundTrip};
 
 const CLUSTER: ClusterId = ClusterId(0xC1);
 /// Longer than any step takes, also on a busy machine.
@@ -29,8 +29,16 @@ fn identity(node: u128, gossip: SocketAddr, epoch: u64) -> Identity {
 fn start_at(node: u128, socket: UdpSocket, epoch: u64, cluster: Option<ClusterId>) -> Gossip {
     let identity = identity(node, socket.local_addr().expect("an address"), epoch);
     let (config, seed) = (Config::default(), node as u64);
-    Gossip::start(GossipOptions { config, identity, cluster, socket, seed, secret: None })
-        .expect("started")
+    Gossip::start(GossipOptions {
+        config,
+        identity,
+        cluster,
+        socket,
+        seed,
+        secret: None,
+        delays: None,
+    })
+    .expect("started")
 }
 
 fn start(node: u128, cluster: Option<ClusterId>) -> (Gossip, SocketAddr) {
@@ -71,7 +79,15 @@ async fn dual_stack_node_sees_plain_ipv4_addresses() {
     };
     let address = SocketAddr::from(([127, 0, 0, 1], socket.local_addr().expect("bound").port()));
     let (config, identity) = (Config::default(), identity(1, address, 1));
-    let options = GossipOptions { config, identity, cluster: None, socket, seed: 1, secret: None };
+    let options = GossipOptions {
+        config,
+        identity,
+        cluster: None,
+        socket,
+        seed: 1,
+        secret: None,
+        delays: None,
+    };
     let dual_stack = Gossip::start(options).expect("started");
     let (other, other_address) = start(2, None);
     for (sender, from, receiver, to) in [
@@ -232,9 +248,44 @@ fn start_errors_name_the_cause() {
     let mut identity = identity(1, address, 1);
     identity.peer.set_port(0);
     let (config, cluster, seed) = (Config::default(), None, 1);
-    let options = GossipOptions { config, identity, cluster, socket, seed, secret: None };
+    let options =
+        GossipOptions { config, identity, cluster, socket, seed, secret: None, delays: None };
     let error = Gossip::start(options).expect_err("no port").to_string();
     assert!(error.contains("peer address"), "{error}");
     let (gossip, _) = start(1, None);
     assert_eq!(gossip.join(vec![address; 65]), Err(GossipError::TooManySeeds(65)));
+}
+
+#[tokio::test]
+async fn datagrams_between_regions_are_delayed() {
+    let round_trip = Duration::from_millis(400);
+    let start = |node, region: &str| {
+        let (socket, address) = socket();
+        let options = GossipOptions {
+            config: Config::for_round_trip(RoundTrip(round_trip)),
+            identity: identity(node, address, 1),
+            cluster: Some(CLUSTER),
+            socket,
+            seed: node as u64,
+            secret: Some("a".repeat(44).parse().expect("a secret")),
+            delays: Some(LinkDelays {
+                own: region.parse().expect("a region"),
+                round_trips: [].into(),
+                default_round_trip: round_trip,
+                jitter: Duration::ZERO,
+            }),
+        };
+        (Gossip::start(options).expect("started"), address)
+    };
+    let ((near, _), (far, address)) = (start(1, "eu"), start(2, "us"));
+    // The first request also starts the sessions.
+    for round_trips in [3, 1] {
+        let start = Instant::now();
+        near.identify(address).await.expect("a response");
+        let measured = start.elapsed().div_duration_f64(round_trip);
+        assert_eq!(measured.round(), f64::from(round_trips), "{measured}");
+    }
+    near.join(vec![address]).expect("queued");
+    wait_for_alive(&near, &[2]).await;
+    wait_for_alive(&far, &[1]).await;
 }

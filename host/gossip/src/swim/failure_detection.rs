@@ -12,7 +12,7 @@ use stead_model::NodeId;
 
 use crate::{events::MembershipEvent, identity::Identity};
 
-use super::{Phase, Swim, timers::Timer};
+use super::{Phase, Swim, foca_adapter::GossipMessage, timers::Timer};
 
 /// A probe outside the regular order, directly and through other nodes. There is at most one per
 /// node, however often it is requested.
@@ -40,6 +40,34 @@ impl Swim {
         if self.start_urgent_probe(identity, self.config.urgent_suspicion_timeout) {
             self.counters.urgent_probes += 1;
         }
+    }
+
+    /// Removes a message's reports that other live nodes are down, and probes these nodes instead. Returns
+    /// whether the message has changed.
+    ///
+    /// A region that was cut off has declared all other nodes down, and spreads that when it returns. In one
+    /// room, their refutations arrive at once. Between regions, healthy leaders would be replaced meanwhile.
+    pub(super) fn withhold_reports(&mut self, message: &mut GossipMessage) -> bool {
+        let (sender, mut reported) = (message.header.src.gossip, Vec::new());
+        message.updates.retain(|update| {
+            // A node that leaves reports itself.
+            if update.state() != foca::State::Down || update.id().gossip == sender {
+                return true;
+            }
+            let known = self.foca.at_address_of(update.id()).map(foca::Member::id);
+            let doubted = known.filter(|known| *known <= update.id() && self.foca.is_alive(known));
+            reported.extend(doubted.cloned());
+            doubted.is_none()
+        });
+        for identity in &reported {
+            if !self.urgent_probes.contains_key(&identity.node) {
+                self.probe_now(identity.node);
+                // The node may have a new incarnation, which ignores probes of the old one.
+                let result = self.foca.announce(identity.clone());
+                self.log_error(result);
+            }
+        }
+        !reported.is_empty()
     }
 
     /// Starts an urgent probe. Returns false if one is running; it then gets the shorter timeout.

@@ -255,6 +255,10 @@ impl GossipMessage {
         }
         body.is_empty().then_some(Self { header, updates })
     }
+
+    pub(super) fn encode(&self) -> Result<Vec<u8>, foca::Error> {
+        encode(&self.header, &self.updates)
+    }
 }
 
 fn encode(header: &Header<Identity>, updates: &[Member]) -> Result<Vec<u8>, foca::Error> {

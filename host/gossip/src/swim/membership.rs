@@ -24,7 +24,7 @@ impl Swim {
 
     /// Checks a message from this cluster and passes it to foca.
     pub(super) fn receive_gossip(&mut self, from: SocketAddr, body: &[u8]) {
-        let Some(message) = GossipMessage::decode(body) else {
+        let Some(mut message) = GossipMessage::decode(body) else {
             self.counters.dropped.invalid += 1;
             return;
         };
@@ -58,7 +58,15 @@ impl Swim {
         if is_duplicate && self.report_limiter.permit(from, self.now) {
             self.publish(MembershipEvent::DuplicateNode(Arc::new(sender.clone())));
         }
-        self.pass_to_foca(body);
+        if self.config.verifies_reports && self.withhold_reports(&mut message) {
+            match message.encode() {
+                Ok(body) => self.pass_to_foca(&body),
+                Err(error) => self.log_error(Err(error)),
+            }
+        } else {
+            self.pass_to_foca(body);
+        }
+        let sender = &message.header.src;
         if self.foca.is_alive(sender) {
             self.record_response(sender);
             if let Message::ForwardedAck { origin, .. } = &message.header.message {

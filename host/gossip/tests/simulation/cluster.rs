@@ -52,6 +52,8 @@ pub struct Cluster {
     pub now: Duration,
     pub nodes: Vec<Node>,
     pub network: Network,
+    /// The round trip between two nodes, beyond the delays of the network.
+    pub round_trip: fn(usize, usize) -> Duration,
     pub log: Vec<LoggedEvent>,
     /// A hash of all actions, to compare runs.
     pub digest: u64,
@@ -93,6 +95,7 @@ impl Cluster {
             now: Duration::ZERO,
             nodes: Vec::new(),
             network: Network::HEALTHY,
+            round_trip: |_, _| Duration::ZERO,
             log: Vec::new(),
             digest: 0xcbf2_9ce4_8422_2325,
             sent: 0,
@@ -242,7 +245,8 @@ impl Cluster {
         let is_duplicated = self.random.per_mille(duplicates_per_mille);
         self.duplicated += u64::from(is_duplicated);
         for _ in 0..=u8::from(is_duplicated) {
-            let at = self.now + self.random.duration(delay_min, delay_max);
+            let distance = (self.round_trip)(from, to) / 2;
+            let at = self.now + distance + self.random.duration(delay_min, delay_max);
             self.queued += 1;
             self.datagrams.insert((at, self.queued), (to, address(from), bytes.clone()));
         }

@@ -8,5 +8,6 @@ mod failure_detection;
 mod network_partitions;
 mod pauses;
 mod random_faults;
+mod regions;
 mod restarts;
 mod stability;
