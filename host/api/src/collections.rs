@@ -143,6 +143,12 @@ pub enum CollectionError {
     /// The update may be stored, but not as often as requested.
     #[error("{0}")]
     Unconfirmed(String),
+    /// Only the primary serves updates, and reads that need other nodes.
+    #[error("{}", crate::CallError::NotPrimary { primary: primary.clone() })]
+    NotPrimary {
+        /// The base URL of the primary's ingress, if known.
+        primary: Option<String>,
+    },
 }
 
 /// One node's copy of all collections.

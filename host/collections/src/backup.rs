@@ -9,7 +9,7 @@ use tokio::time::{Duration, Instant};
 
 use crate::{
     CollectionOptions, Collections, Requirements, Storage, StorageError,
-    delta_log::DeltaLog,
+    delta_log::{DeltaLog, MESSAGE_BYTES_MAX},
     messages::encode,
     store::{Durable, Store},
 };
@@ -87,7 +87,8 @@ impl Collections {
         })
         .await?;
         let mut versions = std::collections::BTreeMap::new();
-        let has_all = self.wait_until(Instant::now() + ALL_NODES_TIMEOUT, |published, peers| {
+        let timeout = self.cluster.round_trip().extend(ALL_NODES_TIMEOUT, 4);
+        let has_all = self.wait_until(Instant::now() + timeout, |published, peers| {
             let mut has_all = true;
             for (node, peer) in
                 peers.members(published.roster()).filter(|(_, peer)| peer.responds())
@@ -126,7 +127,7 @@ impl Collections {
         if !is_same_epoch || !version.includes(log.unlogged()) {
             return None;
         }
-        let selection = DeltaLog::select(log.missing_in(&version, 0));
+        let selection = DeltaLog::select(log.missing_in(&version, 0), MESSAGE_BYTES_MAX);
         drop(log);
         selection.dots.iter().for_each(|dot| version.add(*dot));
         let content = match selection.deltas {

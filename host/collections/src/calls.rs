@@ -11,9 +11,10 @@ use tokio::{
 };
 
 use crate::{
-    Collections,
+    Collections, Role,
     options::as_ms,
     replica::{Input, Published, Work, Written},
+    role::not_primary,
 };
 
 /// The most bytes in a page. The last key may exceed it.
@@ -122,7 +123,10 @@ impl Collections {
         requirements: &Requirements,
     ) -> Result<KeyValue, CollectionError> {
         let Requirements { consistency, deadline, .. } = *requirements;
-        self.wait_for_copy(requirements, |published| published.is_member(self.own_id)).await?;
+        if !self.role().is_primary() {
+            return Err(not_primary());
+        }
+        self.wait_for_copy(requirements, |published| self.may_write(published)).await?;
         let (done, written) = oneshot::channel();
         let sent = timeout_at(deadline, self.inputs.send(Input::Write(write.into(), done))).await;
         let busy = || CollectionError::Unavailable("too many updates wait for the disk".into());
@@ -169,7 +173,7 @@ impl Collections {
             count += part.iter().filter(|(_, value)| value.is_some()).count() as u64;
             let keys = part.into_iter().map(|(key, _)| Arc::clone(key)).collect();
             if !self.submit(Work::Delete { collection: collection.into(), keys }).await {
-                return Err(self.published().unavailable());
+                return Err(self.refusal(&self.published()));
             }
             if is_last {
                 return Ok(count);
@@ -180,22 +184,26 @@ impl Collections {
     /// Waits until this node and all that seem alive may write. Returns whether they may.
     pub async fn wait_for_members(&self, timeout: Duration) -> bool {
         let alive = self.cluster.alive_peers();
-        let are_members = self.wait_until(Instant::now() + timeout, |published, peers| {
+        let deadline = Instant::now() + self.cluster.round_trip().extend(timeout, 12);
+        let are_members = self.wait_until(deadline, |published, peers| {
             let roster = published.roster();
             let informed = peers.members(roster).filter(|(node, peer)| {
                 alive.contains(node) && peer.report.roster_version == roster.version
             });
-            (published.is_member(self.own_id) && informed.count() == alive.len()).then_some(())
+            (self.may_write(published) && informed.count() == alive.len()).then_some(())
         });
         are_members.await.is_some()
     }
 
     /// Waits until the members that respond have all that this node has. Returns whether at least one has.
     pub async fn flush(&self, timeout: Duration) -> bool {
-        let Some(state) = self.state() else { return true };
+        let Some(state) = self.state().filter(|_| self.role() != Role::Following) else {
+            return true;
+        };
         let (alive, mut is_held) = (self.cluster.alive_peers(), false);
         self.ask_all();
-        let all_have = self.wait_until(Instant::now() + timeout, |published, peers| {
+        let deadline = Instant::now() + self.cluster.round_trip().extend(timeout, 4);
+        let all_have = self.wait_until(deadline, |published, peers| {
             let members =
                 peers.members(published.roster()).filter(|(node, _)| alive.contains(node));
             let have: Vec<_> =
@@ -212,11 +220,15 @@ impl Collections {
         &self,
         requirements: &Requirements,
     ) -> Result<Arc<Published>, CollectionError> {
-        let published = self.wait_for_copy(requirements, Published::has_copy).await?;
         let Requirements { consistency, deadline, .. } = *requirements;
         if consistency == Consistency::Local {
-            return Ok(published);
+            return self.wait_for_copy(requirements, Published::has_copy).await;
         }
+        if self.role() == Role::Following {
+            return Err(not_primary());
+        }
+        self.wait_for_copy(requirements, |copy| copy.has_copy() && self.is_taken_over(copy))
+            .await?;
         let round = self.ask_all();
         let reports = self.wait_until(deadline, |published, peers| {
             let fresh =
@@ -225,11 +237,7 @@ impl Collections {
             let reports = || fresh().map(|(_, peer)| Arc::clone(&peer.report)).collect::<Vec<_>>();
             peers.are_enough(consistency, nodes).then(reports)
         });
-        let too_few = || {
-            let advice = "too few nodes respond; a read with consistency=local needs no other node";
-            CollectionError::Unavailable(advice.into())
-        };
-        let reports = reports.await.ok_or_else(too_few)?;
+        let reports = reports.await.ok_or_else(too_few_nodes)?;
         let caught_up = self.wait_until(deadline, |published, _| {
             let version = published.state().version();
             let has_all = reports.iter().all(|report| version.includes(&report.version));
@@ -266,7 +274,7 @@ impl Collections {
         }
         match (is_ready(&published), is_usable(&published)) {
             (true, _) => Ok(published),
-            (false, false) => Err(published.unavailable()),
+            (false, false) => Err(self.refusal(&published)),
             (false, true) => Err(CollectionError::Unavailable(
                 "this node lacks updates that Stead-Context names; try another node, or omit the header".into(),
             )),
@@ -291,6 +299,11 @@ impl Collections {
         let reason = "this node has stored it, but too few other nodes have confirmed it in time";
         are_enough.await.ok_or_else(|| unconfirmed(reason))
     }
+}
+
+pub(crate) fn too_few_nodes() -> CollectionError {
+    let advice = "too few nodes respond; a read with consistency=local needs no other node";
+    CollectionError::Unavailable(advice.into())
 }
 
 fn unconfirmed(reason: &str) -> CollectionError {

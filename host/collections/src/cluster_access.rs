@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use stead_crdt::Roster;
-use stead_model::NodeId;
+use stead_model::{NodeId, RoundTrip};
 
 use crate::{Message, Reply};
 
@@ -18,6 +18,9 @@ pub trait ClusterAccess: Send + Sync + 'static {
 
     /// A random number.
     fn random(&self) -> u64;
+
+    /// The longest round trip between two nodes.
+    fn round_trip(&self) -> RoundTrip;
 
     /// Whether a collection is deployed. Until then, the copy sends nothing and has no file.
     fn has_collections(&self) -> bool;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stead_api::CollectionError;
-use stead_crdt::{Applied, Delta, DeltaBuilder, Refusal, Roster, State, VersionVector};
+use stead_crdt::{Applied, Delta, DeltaBuilder, Dot, Refusal, Roster, State, VersionVector};
 use stead_model::NodeId;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
-    Collections, PlantedBug, StorageError, UnsentUpdates,
+    Collections, PlantedBug, Role, StorageError, UnsentUpdates,
     blocking::run_blocking,
     delta_log::LoggedDelta,
     messages::encode,
@@ -91,18 +91,35 @@ impl Committer {
             match input {
                 Input::Other(Work::Push { from, roster, deltas }, done) => {
                     roster.map(|roster| self.adopt(roster, turn)).transpose()?;
-                    self.apply_deltas(from, deltas, turn);
+                    if self.accepts_from(from) {
+                        self.apply_deltas(deltas, turn);
+                    }
                     turn.done.push((done, true));
                 }
                 Input::Other(Work::Join { from, state }, done) => {
                     let is_joined = self.join(from, *state, turn)?;
                     turn.done.push((done, is_joined));
                 }
+                Input::Other(Work::FollowDeltas { roster_version, roster, deltas, held }, done) => {
+                    let is_due = self.follows() && self.next.roster().version == roster_version;
+                    if is_due {
+                        let dots: Vec<_> =
+                            deltas.iter().map(|(delta, _)| delta.last_dot()).collect();
+                        self.adopt(roster, turn)?;
+                        self.apply_deltas(deltas, turn);
+                        self.confirm(held.dots().chain(dots), turn);
+                    }
+                    turn.done.push((done, is_due));
+                }
+                Input::Other(Work::FollowCopy { roster, state }, done) => {
+                    let is_due = self.follows();
+                    if is_due {
+                        self.take_copy(roster, *state, turn)?;
+                    }
+                    turn.done.push((done, is_due));
+                }
                 Input::Other(Work::Confirm(dots), done) => {
-                    let durable = &mut self.next.durable;
-                    let held = dots.dots().filter(|dot| durable.state.version().contains(*dot));
-                    held.for_each(|dot| durable.confirmed.add(dot));
-                    turn.records.push(Record::Confirmed(durable.confirmed.clone()));
+                    self.confirm(dots.dots(), turn);
                     turn.done.push((done, true));
                 }
                 input => own.push(input),
@@ -129,8 +146,20 @@ impl Committer {
         self.next.roster().members.contains_key(&node)
     }
 
-    fn apply_deltas(&mut self, from: NodeId, deltas: Vec<(Delta, Bytes)>, turn: &mut Turn) {
-        if !self.accepts_from(from) || !self.next.has_copy() {
+    fn follows(&self) -> bool {
+        self.replica.role() == Role::Following
+    }
+
+    /// Notes that the loss of this copy wouldn't lose these dots.
+    fn confirm(&mut self, dots: impl Iterator<Item = Dot>, turn: &mut Turn) {
+        let durable = &mut self.next.durable;
+        let held = dots.filter(|dot| durable.state.version().contains(*dot));
+        held.for_each(|dot| durable.confirmed.add(dot));
+        turn.records.push(Record::Confirmed(durable.confirmed.clone()));
+    }
+
+    fn apply_deltas(&mut self, deltas: Vec<(Delta, Bytes)>, turn: &mut Turn) {
+        if !self.next.has_copy() {
             return;
         }
         let state = &mut self.next.durable.state;
@@ -154,14 +183,37 @@ impl Committer {
         if !self.accepts_from(from) || !self.next.roster().fits(&other) {
             return Ok(false);
         }
-        if self.next.has_copy() {
-            let state = &mut self.next.durable.state;
-            turn.joins.push((state.version().clone(), other.version().clone()));
-            state.join(&other);
+        self.merge(other, turn).map(|()| true)
+    }
+
+    /// Takes the state of a standby's source. Its roster replaces even a later one that the state doesn't fit.
+    fn take_copy(
+        &mut self,
+        roster: Roster,
+        mut other: State,
+        turn: &mut Turn,
+    ) -> Result<(), StorageError> {
+        let own = self.next.roster();
+        if own.version > roster.version && own.admits(other.version(), other.history()) {
+            own.advance(&mut other);
         } else {
-            self.replace(other, turn)?;
+            self.next.durable.enter(roster);
         }
-        Ok(true)
+        let held = other.version().clone();
+        self.merge(other, turn)?;
+        self.confirm(held.dots(), turn);
+        Ok(())
+    }
+
+    /// Joins a state that fits the roster.
+    fn merge(&mut self, other: State, turn: &mut Turn) -> Result<(), StorageError> {
+        if !self.next.has_copy() {
+            return self.replace(other, turn);
+        }
+        let state = &mut self.next.durable.state;
+        turn.joins.push((state.version().clone(), other.version().clone()));
+        state.join(&other);
+        Ok(())
     }
 
     /// Replaces a copy that doesn't fit the roster.
@@ -185,10 +237,12 @@ impl Committer {
     }
 
     fn apply_own(&mut self, inputs: Vec<Input>, turn: &mut Turn) {
-        if !self.next.is_member(self.replica.own_id) {
+        if !self.replica.may_write(&self.next) {
             for input in inputs {
                 match input {
-                    Input::Write(_, done) => turn.writes.push((done, Err(self.next.unavailable()))),
+                    Input::Write(_, done) => {
+                        turn.writes.push((done, Err(self.replica.refusal(&self.next))))
+                    }
                     Input::Other(_, done) => turn.done.push((done, false)),
                 }
             }
@@ -212,7 +266,14 @@ impl Committer {
                     keys.iter().for_each(|key| builder.delete(&collection, key));
                     turn.done.push((done, true));
                 }
-                Input::Other(Work::Push { .. } | Work::Join { .. } | Work::Confirm(_), _) => {
+                Input::Other(
+                    Work::Push { .. }
+                    | Work::Join { .. }
+                    | Work::FollowDeltas { .. }
+                    | Work::FollowCopy { .. }
+                    | Work::Confirm(_),
+                    _,
+                ) => {
                     unreachable!("`apply` has taken the work of other writers")
                 }
             }
@@ -285,12 +346,12 @@ impl Turn {
 fn size(input: &Input) -> usize {
     match input {
         Input::Write(write, _) => 128 + write.key.len() + write.update.action.value().len(),
-        Input::Other(Work::Push { deltas, .. }, _) => {
+        Input::Other(Work::Push { deltas, .. } | Work::FollowDeltas { deltas, .. }, _) => {
             deltas.iter().map(|(_, bytes)| bytes.len()).sum()
         }
         Input::Other(Work::Sweep { keys, .. }, _) => 128 * keys.len(),
         Input::Other(Work::Delete { keys, .. }, _) => 128 * keys.len(),
-        Input::Other(Work::Join { .. } | Work::Confirm(_), _) => 0,
+        Input::Other(Work::Join { .. } | Work::FollowCopy { .. } | Work::Confirm(_), _) => 0,
     }
 }
 

@@ -4,12 +4,16 @@ use std::{collections::BTreeSet, time::Duration};
 
 use stead_api::CollectionError;
 use stead_crdt::{EPOCHS_TO_FOLD, Observation, Roster};
-use stead_model::NodeId;
+use stead_model::{Consistency, NodeId};
 use tokio::time::Instant;
 
 use crate::{Collections, Message, PlantedBug, options::as_ms};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Nobody writes during a takeover.
+const TAKEOVER_POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// How long a takeover waits for the nodes beyond a majority that seem alive.
+const ALL_NODES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the leader remembers between two decisions.
 struct Cleanup {
@@ -24,13 +28,17 @@ impl Collections {
     pub(crate) async fn coordinate(&self) {
         let new = || Cleanup { last_at: Instant::now(), epochs_left: EPOCHS_TO_FOLD };
         let mut cleanup = new();
+        let promotions = || self.role().promotions().filter(|_| self.is_in_use());
         loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            let recorded =
-                if self.is_in_use() { self.cluster.recorded_roster().await } else { None };
-            match recorded {
-                Some(recorded) => self.decide(recorded, &mut cleanup).await,
-                None => cleanup = new(),
+            let is_taking_over = promotions().is_some() && !self.is_taken_over(&self.published());
+            tokio::time::sleep(if is_taking_over { TAKEOVER_POLL_INTERVAL } else { POLL_INTERVAL })
+                .await;
+            if let Some(promotions) = promotions()
+                && let Some(recorded) = self.cluster.recorded_roster().await
+            {
+                self.decide(recorded, promotions, &mut cleanup).await;
+            } else {
+                cleanup = new();
             }
         }
     }
@@ -41,21 +49,32 @@ impl Collections {
         self.published().roster().version > 0 || self.cluster.has_collections()
     }
 
-    async fn decide(&self, recorded: Roster, cleanup: &mut Cleanup) {
+    async fn decide(&self, recorded: Roster, promotions: u64, cleanup: &mut Cleanup) {
         let recorded_version = recorded.version;
+        let Some(is_foreign) = self.is_foreign(&recorded, promotions).await else { return };
+        let recorded = if is_foreign { Roster::default() } else { recorded };
         self.adopt(recorded.clone()).await;
         // After a restore or a quorum recovery, the nodes may have a later roster than the metadata.
         let own = self.published().roster().clone();
-        let mut roster = if own.version > recorded_version { own } else { recorded };
+        let mut roster = if own.version > recorded.version { own } else { recorded };
         let seen = self.observe(&roster, cleanup);
         if seen.reports.is_empty() {
+            return;
+        }
+        if !roster.is_taken_over(promotions) {
+            if let Some(next) = self.take_over(&roster, promotions, &seen, cleanup.last_at)
+                && self.cluster.record_roster(recorded_version, next.clone()).await
+            {
+                self.adopt(next).await;
+            }
             return;
         }
         let members = roster.members.clone();
         if self.options.has_bug(PlantedBug::EpochClosedEarly) && seen.cleanup.is_some() {
             roster.members.retain(|node, _| seen.reports.contains_key(node));
         }
-        let Some(mut next) = roster.decide(&seen) else { return };
+        let next = roster.decide(&seen).or_else(|| is_foreign.then(|| roster.clone()));
+        let Some(mut next) = next else { return };
         if roster.members != members {
             next.members.extend(members);
         }
@@ -72,6 +91,39 @@ impl Collections {
             cleanup.last_at = Instant::now();
         }
         self.adopt(next).await;
+    }
+
+    /// Whether the recorded roster is that of another cluster: of the old primary, or of the one whose backup was restored.
+    /// `None` if that is not known yet.
+    async fn is_foreign(&self, recorded: &Roster, promotions: u64) -> Option<bool> {
+        let own_version = self.published().roster().version;
+        // A restored roster is later than any other, except for those after a promotion.
+        if recorded.promotions() == 0 || recorded.version <= own_version || own_version == 0 {
+            return Some(recorded.promotions() < promotions);
+        }
+        let nodes = Some(self.cluster.nodes().await).filter(|nodes| !nodes.is_empty())?;
+        let has_own_node = recorded.members.keys().any(|node| nodes.contains(node));
+        Some(recorded.promotions() < promotions || !has_own_node)
+    }
+
+    /// The next step of a takeover. A majority has all that the promoted logs need, and the other nodes may have more.
+    fn take_over(
+        &self,
+        roster: &Roster,
+        promotions: u64,
+        seen: &Observation,
+        leads_since: Instant,
+    ) -> Option<Roster> {
+        let timeout = self.cluster.round_trip().extend(ALL_NODES_TIMEOUT, 8);
+        let has_all = self.cluster.alive_peers().iter().all(|node| seen.reports.contains_key(node));
+        let nodes = seen.reports.keys().copied();
+        let has_majority = self.peers.lock().are_enough(Consistency::Majority, nodes);
+        (has_majority && (has_all || leads_since.elapsed() >= timeout)).then_some(())?;
+        let next = roster.take_over(promotions, seen)?;
+        if self.options.has_bug(PlantedBug::TakeoverKeepsEpoch) && self.published().has_copy() {
+            return Some(Roster { epoch: roster.epoch, history: roster.history, ..next });
+        }
+        Some(next)
     }
 
     fn observe(&self, roster: &Roster, cleanup: &mut Cleanup) -> Observation {
@@ -94,7 +146,7 @@ impl Collections {
         let elapsed = cleanup.last_at.elapsed();
         if cleanup.epochs_left == 0 && !has_absent {
             cleanup.last_at = Instant::now();
-        } else if elapsed >= self.options.cleanup_interval {
+        } else if elapsed >= self.options.cleanup_interval && self.role().is_primary() {
             let heard = peers
                 .known
                 .iter()
@@ -121,7 +173,8 @@ impl Collections {
         let peers = self.cluster.alive_peers().into_iter();
         futures::future::join_all(peers.map(|peer| self.cluster.call(peer, Message::Forget(node))))
             .await;
-        let has_left = self.wait_until(Instant::now() + timeout, |published, _| {
+        let deadline = Instant::now() + self.cluster.round_trip().extend(timeout, 8);
+        let has_left = self.wait_until(deadline, |published, _| {
             (!published.roster().members.contains_key(&node)).then_some(())
         });
         let reason = "the metadata leader has not confirmed it; see `stead cluster status`";

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use stead_crdt::{Delta, Dot, VersionVector};
 
-/// The most bytes of deltas in one message. The last delta may exceed it.
-const MESSAGE_BYTES_MAX: usize = 512 << 10;
+/// The most bytes of deltas in one message, in one room.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 512 << 10;
 /// The memory of a delta without its bytes.
 const DELTA_OVERHEAD_BYTES: usize = 128;
 
@@ -98,11 +98,14 @@ impl DeltaLog {
         deltas.filter(|(_, delta)| !version.contains(delta.last_dot))
     }
 
-    /// Takes as many deltas as fit into a message.
-    pub fn select<'a>(deltas: impl Iterator<Item = (u64, &'a LoggedDelta)>) -> Selection {
+    /// Takes as many deltas as fit into a message. The last delta may exceed its size.
+    pub fn select<'a>(
+        deltas: impl Iterator<Item = (u64, &'a LoggedDelta)>,
+        bytes_max: usize,
+    ) -> Selection {
         let (mut selection, mut bytes) = (Selection::default(), 0);
         for (_, delta) in deltas {
-            if bytes >= MESSAGE_BYTES_MAX {
+            if bytes >= bytes_max {
                 return Selection { is_cut: true, ..selection };
             }
             bytes += delta.bytes.len();

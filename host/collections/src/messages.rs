@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stead_crdt::{ChunkCursor, Report, Roster};
+use stead_crdt::{ChunkCursor, Delta, Report, Roster};
 use stead_model::NodeId;
 
 /// A request to another node.
@@ -51,4 +51,10 @@ pub enum Reply {
 
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(value).expect("plain data can be encoded")
+}
+
+/// Each delta with its encoding, which the log and the disk keep.
+pub(crate) fn decode_deltas(deltas: Vec<Bytes>) -> postcard::Result<Vec<(Delta, Bytes)>> {
+    let decode = |bytes: Bytes| postcard::from_bytes(&bytes).map(|delta| (delta, bytes));
+    deltas.into_iter().map(decode).collect()
 }

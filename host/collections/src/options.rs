@@ -30,6 +30,12 @@ pub enum PlantedBug {
     EpochClosedEarly,
     /// A node applies a delta that it has already.
     DeltaAppliedTwice,
+    /// A node of the primary serves a standby without reading from a majority.
+    SourceSkipsMajority,
+    /// A node doesn't pass its updates on before a switchover.
+    DrainSkipped,
+    /// The nodes of a promoted standby continue the old primary's epoch.
+    TakeoverKeepsEpoch,
 }
 
 impl CollectionOptions {

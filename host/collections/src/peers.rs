@@ -7,7 +7,7 @@ use std::{
 };
 
 use stead_crdt::{Dot, Report, Roster, VersionVector};
-use stead_model::{Consistency, NodeId};
+use stead_model::{Consistency, NodeId, RoundTrip};
 use tokio::time::Instant;
 
 /// A node that has been silent for so long doesn't respond. That is several heartbeats.
@@ -30,11 +30,17 @@ pub(crate) struct Peer {
     /// The round in which the request was sent.
     pub round: u64,
     pub heard_at: Instant,
+    silence_max: Duration,
 }
 
 impl Peer {
+    pub fn new(report: Arc<Report>, round: u64, round_trip: RoundTrip) -> Self {
+        let silence_max = round_trip.extend(SILENCE_MAX, 3);
+        Self { report, round, heard_at: Instant::now(), silence_max }
+    }
+
     pub fn responds(&self) -> bool {
-        self.heard_at.elapsed() < SILENCE_MAX
+        self.heard_at.elapsed() < self.silence_max
     }
 }
 

@@ -14,7 +14,10 @@ use tokio::{
     time::Instant,
 };
 
-use crate::{ClusterAccess, CollectionOptions, delta_log::DeltaLog, peers::Peers, store::Durable};
+use crate::{
+    ClusterAccess, CollectionOptions, Role, delta_log::DeltaLog, peers::Peers, standby::Load,
+    store::Durable,
+};
 
 /// One node's copy of all collections.
 pub struct Collections {
@@ -27,13 +30,16 @@ pub struct Collections {
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) log: Mutex<DeltaLog>,
     pub(crate) peers: Mutex<Peers>,
-    /// Signals a change of `published` or `peers`.
+    /// Signals a change of `published`, `peers` or `role`.
     pub(crate) progress: Notify,
     pub(crate) changes: broadcast::Sender<Changes>,
     /// The states that other nodes or backups are reading, by id, each with the time of its last use.
     pub(crate) exports: Mutex<BTreeMap<u64, (State, Instant)>>,
     /// The term and the [`Published::reloads`] for which a partition has read the updates of its earlier leaders.
     pub(crate) caught_up: Mutex<BTreeMap<PartitionId, (Term, u64)>>,
+    pub(crate) role: Mutex<Role>,
+    /// What a standby's node has loaded of its source's state. A pull holds the lock.
+    pub(crate) load: tokio::sync::Mutex<Option<Load>>,
 }
 
 /// What is on the disk.
@@ -71,6 +77,19 @@ pub(crate) enum Work {
         from: NodeId,
         state: Box<State>,
     },
+    /// What a standby's source has sent for the copy with the roster of `roster_version`.
+    FollowDeltas {
+        roster_version: u64,
+        roster: Roster,
+        deltas: Vec<(Delta, Bytes)>,
+        /// The version of the source.
+        held: VersionVector,
+    },
+    /// The state of a standby's source, which fits the roster.
+    FollowCopy {
+        roster: Roster,
+        state: Box<State>,
+    },
     Confirm(VersionVector),
     Sweep {
         keys: Vec<(Arc<str>, Arc<str>)>,
@@ -103,7 +122,7 @@ impl Published {
         self.failure.is_none() && self.roster().fits(self.state())
     }
 
-    /// Whether the node may write, and others accept its updates.
+    /// Whether others accept the updates that the node sends.
     pub fn is_member(&self, own_id: NodeId) -> bool {
         self.has_copy() && self.roster().members.contains_key(&own_id)
     }

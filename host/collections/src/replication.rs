@@ -11,8 +11,9 @@ use stead_model::{Backoff, NodeId};
 use tokio::time::Instant;
 
 use crate::{
-    Collections, Message, Reply,
-    delta_log::DeltaLog,
+    Collections, Message, Reply, Role,
+    delta_log::{DeltaLog, MESSAGE_BYTES_MAX},
+    messages::decode_deltas,
     peers::Peer,
     replica::{Published, Work},
 };
@@ -20,6 +21,9 @@ use crate::{
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after an exchange that has changed nothing, although the other node lacks something.
 const RETRY_DELAYS: Backoff = Backoff::from_millis(1, 250);
+/// For each such part of the round trip, a message is larger by its size in one room.
+const WINDOW_STEP: Duration = Duration::from_millis(25);
+const WINDOW_FACTOR_MAX: u128 = 4;
 
 /// The replication to one node.
 struct Replication {
@@ -37,6 +41,8 @@ impl Collections {
     pub async fn handle(self: &Arc<Self>, from: NodeId, message: Message) -> Reply {
         let roster_version = match message {
             Message::Chunk { export, cursor } => return self.export_chunk(export, cursor).await,
+            // The sender has learnt of a promotion first, or of a switchover not yet.
+            _ if self.role() == Role::Following => return Reply::Refused,
             Message::Forget(node) => {
                 self.note_forgotten(node);
                 u64::MAX
@@ -57,8 +63,7 @@ impl Collections {
     }
 
     async fn take_push(&self, from: NodeId, roster: Option<Roster>, deltas: Vec<Bytes>) -> bool {
-        let decode = |bytes: Bytes| postcard::from_bytes(&bytes).map(|delta| (delta, bytes));
-        match deltas.into_iter().map(decode).collect::<Result<Vec<_>, _>>() {
+        match decode_deltas(deltas) {
             Ok(deltas) if deltas.is_empty() && roster.is_none() => true,
             Ok(deltas) => self.submit(Work::Push { from, roster, deltas }).await,
             Err(error) => {
@@ -66,6 +71,12 @@ impl Collections {
                 false
             }
         }
+    }
+
+    /// How much larger pushes and chunks are than in one room. A node sends another node one of each in a round trip.
+    pub(crate) fn window_factor(&self) -> usize {
+        let steps = self.cluster.round_trip().0.as_millis() / WINDOW_STEP.as_millis();
+        (1 + steps).min(WINDOW_FACTOR_MAX) as usize
     }
 
     /// Keeps a node up to date, for ever.
@@ -133,7 +144,7 @@ impl Replication {
             let first_missing = log.missing_in(&self.report.version, self.cursor).next();
             self.cursor = first_missing.map_or(log.end(), |(index, _)| index);
         }
-        let peer = Peer { report: Arc::clone(&self.report), round, heard_at: Instant::now() };
+        let peer = Peer::new(Arc::clone(&self.report), round, self.replica.cluster.round_trip());
         self.replica.peers.lock().known.insert(self.node, peer);
         self.replica.progress.notify_waiters();
         true
@@ -144,12 +155,13 @@ impl Replication {
         let published = self.replica.published();
         let (own, writer) = (published.roster(), self.own_writer(&published));
         let roster = (self.report.roster_version < own.version).then(|| own.clone());
+        let bytes_max = MESSAGE_BYTES_MAX * self.replica.window_factor();
         let log = self.replica.log.lock();
         let from = if self.takes_deltas(&published) { self.cursor } else { log.end() };
         let missing = log.missing_in(&self.report.version, from);
         let due = missing
             .filter(|(index, delta)| *index < self.relay_end || delta.last_dot.writer == writer);
-        let deltas = DeltaLog::select(due).deltas;
+        let deltas = DeltaLog::select(due, bytes_max).deltas;
         (Message::Push { roster_version: own.version, roster, deltas }, log.end())
     }
 }

@@ -1,9 +1,9 @@
 //! The state of a copy, for operators.
 
-use stead_api::{CollectionMember, CollectionStatus, CollectionsStatus};
+use stead_api::{CollectionError, CollectionMember, CollectionStatus, CollectionsStatus};
 use stead_crdt::VersionVector;
 
-use crate::{Collections, replica::Published};
+use crate::{Collections, Role, replica::Published};
 
 impl Collections {
     /// The status. It lists the collections that have keys, without their kinds.
@@ -19,11 +19,12 @@ impl Collections {
         });
         let oldest_ms =
             self.log.lock().missing_in(&confirmed, 0).next().map(|(_, delta)| delta.time_ms);
-        let is_serving = published.is_member(self.own_id) || !self.is_in_use();
-        let has_problem = published.failure.is_some() || !is_serving;
+        let is_merging = self.role() != Role::Following && !self.is_taken_over(&published);
+        let has_problem =
+            published.failure.is_some() || self.is_loading() || is_merging && self.is_in_use();
         CollectionsStatus {
             collections: collections.collect(),
-            problem: has_problem.then(|| published.unavailable().to_string()),
+            problem: has_problem.then(|| self.problem(&published).to_string()),
             bytes: state.bytes() as u64,
             bytes_max: self.options.bytes_max as u64,
             request_records: state.request_usage().keys as u64,
@@ -42,11 +43,23 @@ impl Collections {
         self.published().failure.clone()
     }
 
-    /// Whether the cluster has collections, and this node may not write them yet.
+    /// Whether the cluster has collections, and this node is no member yet. On a standby, and during a takeover, a copy is enough.
     #[must_use]
     pub fn is_loading(&self) -> bool {
         let published = self.published();
-        published.failure.is_none() && !published.is_member(self.own_id) && self.is_in_use()
+        let is_ready = match self.is_taken_over(&published) {
+            true => published.is_member(self.own_id),
+            false => published.has_copy(),
+        };
+        published.failure.is_none() && !is_ready && self.is_in_use()
+    }
+
+    fn problem(&self, published: &Published) -> CollectionError {
+        if self.is_taken_over(published) {
+            published.unavailable()
+        } else {
+            self.refusal(published)
+        }
     }
 
     /// The dots that a majority has, as far as is known.
@@ -58,6 +71,10 @@ impl Collections {
     }
 
     fn members(&self, published: &Published) -> Vec<CollectionMember> {
+        if self.role() == Role::Following {
+            // The members are nodes of the primary.
+            return Vec::new();
+        }
         let (peers, own) = (self.peers.lock(), published.state().version());
         let members = published.roster().members.iter().map(|(node, absent_ms)| {
             let (peer, is_self) = (peers.known.get(node), *node == self.own_id);

@@ -82,6 +82,11 @@ impl Durable {
     /// Takes a later roster. Returns whether the state has entered its epoch.
     pub fn adopt(&mut self, roster: Roster) -> bool {
         assert!(roster.version > self.roster.version, "rosters are adopted in order");
+        self.enter(roster)
+    }
+
+    /// Takes any roster. The log can't record that of an earlier version.
+    pub fn enter(&mut self, roster: Roster) -> bool {
         let has_advanced = roster.advance(&mut self.state);
         self.confirmed.enter(self.state.version().epoch());
         self.roster = roster;

@@ -27,7 +27,7 @@ impl Collections {
     /// Returns the number of swept keys.
     async fn sweep_once(&self) -> usize {
         let published = self.published();
-        if !published.is_member(self.own_id) || published.state().sweep_size() == 0 {
+        if !self.may_write(&published) || published.state().sweep_size() == 0 {
             return 0;
         }
         let is_in_charge = self

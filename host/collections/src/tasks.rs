@@ -11,9 +11,10 @@ use tokio::{
 };
 
 use crate::{
-    ClusterAccess, CollectionOptions, Collections, Storage,
+    ClusterAccess, CollectionOptions, Collections, Role, Storage,
     committer::Committer,
     delta_log::{DeltaLog, LoggedDelta},
+    peers::Peers,
     replica::{Published, Work},
     store::{Loaded, Store},
 };
@@ -67,6 +68,8 @@ impl Collections {
             changes: broadcast::Sender::new(CHANGES_MAX),
             exports: Default::default(),
             caught_up: Default::default(),
+            role: Role::Primary { promotions: 0 }.into(),
+            load: Default::default(),
         });
         let (committer, this) =
             (Committer { replica: Arc::clone(&replica), store, next }, Arc::clone(&replica));
@@ -95,12 +98,17 @@ impl Collections {
         }
     }
 
-    /// Runs a replication to each node that is alive.
+    /// Runs a replication to each node that is alive, except on a standby.
     async fn follow_nodes(self: &Arc<Self>) {
         let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<_, AbortHandle>::new());
         let mut confirmed_at = Instant::now();
         loop {
-            if self.is_in_use() {
+            if self.role() == Role::Following {
+                running.clear();
+                tasks.shutdown().await;
+                let mut peers = self.peers.lock();
+                *peers = Peers { round: peers.round, ..Peers::default() };
+            } else if self.is_in_use() {
                 let (nodes, alive) = (self.cluster.nodes().await, self.cluster.alive_peers());
                 running
                     .extract_if(.., |node, _| !alive.contains(node))

@@ -28,7 +28,7 @@ impl Collections {
     /// Serves [`Message::Chunk`].
     pub(crate) async fn export_chunk(&self, export: Option<u64>, cursor: ChunkCursor) -> Reply {
         let Some((export, state)) = self.exported(export) else { return Reply::Refused };
-        let bytes_max = self.options.chunk_bytes;
+        let bytes_max = self.sent_chunk_bytes();
         let (chunk, is_last) = run_blocking(move || {
             let chunk = state.chunk(&cursor, bytes_max);
             (encode(&chunk).into(), chunk.next().is_none())
@@ -41,12 +41,20 @@ impl Collections {
         Reply::Chunk { export, chunk }
     }
 
+    pub(crate) fn sent_chunk_bytes(&self) -> usize {
+        self.options.chunk_bytes * self.window_factor()
+    }
+
+    /// Keeps a state for a reader. Returns its id, unless there are too many readers.
+    pub(crate) fn begin_export(&self, state: State) -> Option<u64> {
+        let (id, mut exports) = (self.cluster.random(), self.exports.lock());
+        (exports.len() < EXPORTS_MAX).then(|| exports.insert(id, (state, Instant::now())))?;
+        Some(id)
+    }
+
     fn exported(&self, export: Option<u64>) -> Option<(u64, State)> {
+        let id = export.or_else(|| self.begin_export(self.state()?))?;
         let mut exports = self.exports.lock();
-        let id = export.unwrap_or_else(|| self.cluster.random());
-        if export.is_none() && exports.len() < EXPORTS_MAX {
-            exports.insert(id, (self.state()?, Instant::now()));
-        }
         let (state, used_at) = exports.get_mut(&id)?;
         *used_at = Instant::now();
         Some((id, state.clone()))
@@ -86,9 +94,15 @@ impl Collections {
     pub(crate) async fn load_states(&self) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            self.exports.lock().retain(|_, (_, used_at)| used_at.elapsed() < EXPORT_IDLE_TIME_MAX);
+            let round_trip = self.cluster.round_trip();
+            let idle_time_max = round_trip.extend(EXPORT_IDLE_TIME_MAX, 16);
+            self.exports.lock().retain(|_, (_, used_at)| used_at.elapsed() < idle_time_max);
             let Some((node, report)) = self.choose_source() else { continue };
-            let timeout = if self.published().has_copy() { DELTA_TIMEOUT } else { Duration::ZERO };
+            let timeout = if self.published().has_copy() {
+                round_trip.extend(DELTA_TIMEOUT, 4)
+            } else {
+                Duration::ZERO
+            };
             let has_caught_up = self.wait_until(Instant::now() + timeout, |published, _| {
                 (!needs_state(published, &report)).then_some(())
             });

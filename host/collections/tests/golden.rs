@@ -2,8 +2,9 @@
 //!
 //! `STEAD_GOLDEN=make` writes them if they are missing.
 
+mod support;
+
 use std::{
-    collections::BTreeSet,
     fs::{self, File},
     io,
     path::Path,
@@ -12,18 +13,18 @@ use std::{
 };
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
-use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use serde_json::json;
 use stead_api::KeyValue;
 use stead_collections::{
-    BackupLoader, ClusterAccess, CollectionOptions, Collections, EffectPosition, Message,
-    RedbStorage, Reply, Requirements, Roster, StorageError, Write, WriteOrigin,
+    BackupLoader, CollectionOptions, Collections, EffectPosition, RedbStorage, Requirements, Role,
+    StorageError, Write, WriteOrigin,
 };
 use stead_model::{
-    CollectionUpdate, Consistency, EffectId, EntryId, LogIndex, NodeId, PartitionId, Random, Term,
+    CollectionUpdate, Consistency, EffectId, EntryId, LogIndex, NodeId, PartitionId, Term,
 };
 use tokio::{task::JoinHandle, time::Instant};
+
+use crate::support::TestCluster;
 
 const FILE: &str = "golden/collections.redb.gz";
 /// The contents of the parts, as a list in postcard.
@@ -44,63 +45,11 @@ const UPDATES: [&str; 7] = [
 const VALUE: &str =
     r#"{"count":9007199254740993,"flag":true,"name":{"é":null},"names":["a"],"tags":[2]}"#;
 
-/// A cluster of one node, whose clock stands still.
-struct SingleNode {
-    roster: Mutex<Roster>,
-    random: Mutex<Random>,
-}
-
-impl ClusterAccess for SingleNode {
-    fn own_id(&self) -> NodeId {
-        NODE
-    }
-
-    fn now_ms(&self) -> u64 {
-        1_000
-    }
-
-    fn random(&self) -> u64 {
-        self.random.lock().next_u64()
-    }
-
-    fn has_collections(&self) -> bool {
-        true
-    }
-
-    fn alive_peers(&self) -> BTreeSet<NodeId> {
-        BTreeSet::new()
-    }
-
-    fn departed(&self) -> BTreeSet<NodeId> {
-        BTreeSet::new()
-    }
-
-    fn nodes(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
-        Box::pin(async { [NODE].into() })
-    }
-
-    fn call(&self, _: NodeId, _: Message) -> BoxFuture<'_, Option<Reply>> {
-        Box::pin(async { None })
-    }
-
-    fn recorded_roster(&self) -> BoxFuture<'_, Option<Roster>> {
-        Box::pin(async { Some(self.roster.lock().clone()) })
-    }
-
-    fn record_roster(&self, _: u64, roster: Roster) -> BoxFuture<'_, bool> {
-        *self.roster.lock() = roster;
-        Box::pin(async { true })
-    }
-}
-
 fn start(directory: &Path, seed: u64) -> (Arc<Collections>, JoinHandle<()>) {
-    let cluster =
-        Arc::new(SingleNode { roster: Mutex::default(), random: Random::new(seed).into() });
     let options =
         CollectionOptions { cleanup_interval: TIMEOUT, chunk_bytes: 200, ..Default::default() };
-    let (collections, run) =
-        Collections::open(Box::new(RedbStorage::open(directory)), cluster, options);
-    (collections, tokio::spawn(run))
+    let cluster = Arc::new(TestCluster { nodes: [NODE].into(), options, ..Default::default() });
+    cluster.start(NODE, directory, Role::Primary { promotions: 0 }, seed)
 }
 
 fn requirements() -> Requirements {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
 
 /// After an update, so many epochs begin until its writer is folded.
 pub const EPOCHS_TO_FOLD: u32 = 3;
@@ -105,5 +106,16 @@ impl VersionVector {
         assert!(epoch >= self.epoch, "epochs don't go back");
         self.epoch = epoch;
         self.last.retain(|writer, _| !Dot { writer: *writer, number: 0 }.is_closed_in(epoch));
+    }
+
+    /// Extends a copy's history by the dots that the next epoch closes.
+    pub(crate) fn next_history(&self, history: u128) -> u128 {
+        let closing: Vec<_> = self.dots().filter(|dot| dot.is_closed_in(self.epoch + 1)).collect();
+        xxh3_128(&postcard::to_stdvec(&(history, closing)).expect("plain data"))
+    }
+
+    /// Extends a copy's history by all dots.
+    pub(crate) fn final_history(&self, history: u128) -> u128 {
+        xxh3_128(&postcard::to_stdvec(&(history, self)).expect("plain data"))
     }
 }

@@ -25,6 +25,7 @@ mod request_record;
 mod roster;
 mod state;
 mod sweep;
+mod takeover;
 
 pub use chunk::{Chunk, ChunkCursor, StateLoader};
 pub use context::{CausalContext, MalformedContext};

@@ -89,12 +89,24 @@ impl Roster {
         self.epoch > 0 && (state.version().epoch(), state.history()) == (self.epoch, self.history)
     }
 
+    /// Whether the copy with this version and history fits, at the latest after [`Self::advance`].
+    #[must_use]
+    pub fn admits(&self, version: &VersionVector, history: u128) -> bool {
+        match self.epoch.checked_sub(version.epoch()) {
+            Some(0) => self.epoch > 0 && history == self.history,
+            Some(1) => version.next_history(history) == self.history,
+            Some(EPOCHS_TO_FOLD..) => version.final_history(history) == self.history,
+            _ => false,
+        }
+    }
+
     /// Brings a copy into the roster's epoch, if it has exactly the dots that the epoch closes. Returns whether it did.
     pub fn advance(&self, state: &mut State) -> bool {
         match self.epoch.saturating_sub(state.version().epoch()) {
-            1 if state.next_history() == self.history => state.advance(),
-            EPOCHS_TO_FOLD.. if state.final_history() == self.history => state.skip_to(self.epoch),
-            _ => return false,
+            0 => return false,
+            _ if !self.admits(state.version(), state.history()) => return false,
+            1 => state.advance(),
+            _ => state.skip_to(self.epoch),
         }
         true
     }
@@ -141,7 +153,7 @@ impl Roster {
     }
 
     /// No copy fits the roster. So the most recent outdated copy continues, or else all nodes begin with empty ones.
-    fn begin_again(self, seen: &Observation) -> Self {
+    pub(crate) fn begin_again(self, seen: &Observation) -> Self {
         let best = seen.reports.values().filter_map(|report| report.outdated).max();
         let members = seen.reports.iter().filter(|(_, report)| report.outdated == best);
         Self {

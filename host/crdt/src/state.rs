@@ -3,7 +3,6 @@
 use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 
 use imbl::OrdMap;
-use xxhash_rust::xxh3::xxh3_128;
 
 use crate::{
     CausalContext, Delta, Dot, EPOCHS_TO_FOLD, VersionVector, counter,
@@ -103,15 +102,13 @@ impl State {
     /// The history after [`Self::advance`].
     #[must_use]
     pub fn next_history(&self) -> u128 {
-        let epoch = self.version.epoch() + 1;
-        let closing: Vec<_> = self.version.dots().filter(|dot| dot.is_closed_in(epoch)).collect();
-        xxh3_128(&postcard::to_stdvec(&(self.history, closing)).expect("plain data"))
+        self.version.next_history(self.history)
     }
 
     /// The history after `skip_to`: a hash of all dots.
     #[must_use]
     pub fn final_history(&self) -> u128 {
-        xxh3_128(&postcard::to_stdvec(&(self.history, &self.version)).expect("plain data"))
+        self.version.final_history(self.history)
     }
 
     /// The approximate memory of all collections, with the records of requests.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 use stead_collections::{ClusterAccess, Message, Reply, Roster};
 use stead_consensus::Consensus;
-use stead_model::{NodeId, PartitionId};
+use stead_model::{NodeId, PartitionId, RoundTrip};
 use stead_node::{Clock, Node, SandboxGuests, TypeCatalog};
 use tokio::time::Instant;
 
@@ -59,6 +59,10 @@ impl ClusterAccess for NodeAccess {
         rand::random()
     }
 
+    fn round_trip(&self) -> RoundTrip {
+        self.consensus.round_trip()
+    }
+
     fn has_collections(&self) -> bool {
         self.catalog.types().iter().any(|deployed| deployed.is_collection())
     }
@@ -81,7 +85,7 @@ impl ClusterAccess for NodeAccess {
     }
 
     fn call(&self, to: NodeId, message: Message) -> BoxFuture<'_, Option<Reply>> {
-        let deadline = Instant::now() + CALL_TIMEOUT;
+        let deadline = Instant::now() + self.round_trip().extend(CALL_TIMEOUT, 8);
         Box::pin(async move { self.rpc.call(to, Collections(message), deadline).await.ok() })
     }
 

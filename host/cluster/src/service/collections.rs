@@ -38,6 +38,8 @@ impl CollectionService for Cluster {
         Box::pin(async move {
             let (collections, settings) = (&self.0.collections, self.settings(&call.collection)?);
             let requirements = requirements(&call, settings.consistency)?;
+            let _admission =
+                self.0.core.gate.admit(requirements.deadline).await.map_err(refusal)?;
             let write = Write {
                 collection: call.collection.as_str().into(),
                 settings: Arc::new(settings),
@@ -62,6 +64,7 @@ impl CollectionService for Cluster {
 
     fn clear_collection(&self, collection: EntityType) -> CollectionFuture<'_, u64> {
         Box::pin(async move {
+            self.0.core.gate.check().map_err(refusal)?;
             let listed = self.collections_status().collections;
             if listed.iter().all(|listed| listed.name != collection.as_str()) {
                 self.settings(&collection)?;
@@ -71,7 +74,10 @@ impl CollectionService for Cluster {
     }
 
     fn forget_member(&self, node: NodeId) -> CollectionFuture<'_, ()> {
-        Box::pin(self.0.collections.forget(node, FORGET_TIMEOUT))
+        Box::pin(async move {
+            self.0.core.gate.check().map_err(refusal)?;
+            self.0.collections.forget(node, FORGET_TIMEOUT).await
+        })
     }
 
     fn collections_status(&self) -> CollectionsStatus {
@@ -105,7 +111,19 @@ impl Cluster {
 
     fn read_requirements(&self, call: &CollectionCall) -> Result<Requirements, CollectionError> {
         self.settings(&call.collection)?;
-        requirements(call, Consistency::Local)
+        let requirements = requirements(call, Consistency::Local)?;
+        if requirements.consistency != Consistency::Local {
+            self.0.core.gate.check().map_err(refusal)?;
+        }
+        Ok(requirements)
+    }
+}
+
+/// Why the gate doesn't let a request pass.
+fn refusal(error: CallError) -> CollectionError {
+    match error {
+        CallError::NotPrimary { primary } => CollectionError::NotPrimary { primary },
+        undecided => CollectionError::Unavailable(undecided.to_string()),
     }
 }
 
