@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stead_api::{CallError, CommandReply};
-use stead_model::{Address, EntityRequest, PartitionId, RequestId};
+use stead_model::{Address, EntityRequest, PartitionId, Query, RequestId};
 use stead_partition::{CircuitScope, GuestFault, ReplyOrigin, Response};
 
 /// The parts of a request that its errors mention.
@@ -36,6 +36,15 @@ impl CallContext {
         };
         let incident_prefix = Arc::clone(incident_prefix);
         Self { address, kind, name, request_id, partition, incident_prefix }
+    }
+
+    pub(crate) fn of_query(
+        query: &Query,
+        partition: PartitionId,
+        incident_prefix: &Arc<str>,
+    ) -> Self {
+        let context = Self::new(query.address.clone(), None, partition, incident_prefix);
+        Self { kind: "query", name: Arc::clone(&query.name), ..context }
     }
 
     pub(crate) fn command_reply(&self, response: Response) -> Result<CommandReply, CallError> {
@@ -84,6 +93,7 @@ impl CallContext {
             }
             Response::Reply { .. }
             | Response::QueryReply(_)
+            | Response::Behind
             | Response::SnapshotStored(_)
             | Response::OperationDone { .. } => unexpected("a response to another kind of request"),
         }

@@ -23,6 +23,7 @@ mod partition_events;
 mod partition_notifier;
 mod partition_store;
 mod partitions;
+mod request_keys;
 mod route_conflict;
 mod sandbox_guests;
 mod scheduler;

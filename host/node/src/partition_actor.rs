@@ -54,8 +54,8 @@ struct Inbox<G: Guests> {
     append_results: Vec<AppendResult>,
     applied: LogIndex,
     leader_term: Option<Term>,
-    /// The result of the last leadership confirmation.
-    confirmation: Option<(ConfirmationId, bool)>,
+    /// The results of leadership confirmations.
+    confirmations: Vec<(ConfirmationId, bool)>,
     /// The results of commands that were sent for effects.
     send_results: Vec<SendResult>,
     /// Why the partition stopped serving after a panic.
@@ -120,7 +120,7 @@ impl<G: ActorGuests> PartitionActor<G> {
             append_results: Vec::new(),
             applied: *consensus.applied(id).borrow(),
             leader_term: None,
-            confirmation: None,
+            confirmations: Vec::new(),
             send_results: Vec::new(),
             panic: None,
         };
@@ -161,7 +161,7 @@ impl<G: ActorGuests> PartitionActor<G> {
         if let Some(panic) = &inbox.panic {
             return Err(Response::Unavailable(panic.clone()));
         }
-        if inbox.leader_term.is_none() {
+        if inbox.leader_term.is_none() && !matches!(request, Request::Local(_)) {
             drop(inbox);
             return Err(Response::Unavailable(self.unavailable_reason()));
         }
@@ -177,7 +177,7 @@ impl<G: ActorGuests> PartitionActor<G> {
     }
 
     /// Sets the term in which this node leads the partition. Queued requests of the term
-    /// before are refused: their callers may have retried them on another leader.
+    /// before are refused: their callers may have retried them on another leader. Local reads stay.
     pub(crate) fn set_leader_term(&self, term: Option<Term>) {
         self.update_leader_term(|| term);
     }
@@ -196,7 +196,11 @@ impl<G: ActorGuests> PartitionActor<G> {
                 return;
             }
             inbox.leader_term = term;
-            std::mem::take(&mut inbox.requests)
+            let requests = std::mem::take(&mut inbox.requests).into_iter();
+            let (local, refused): (VecDeque<_>, VecDeque<_>) =
+                requests.partition(|envelope| matches!(envelope.request, Request::Local(_)));
+            inbox.requests = local;
+            refused
         };
         for envelope in refused {
             // The caller may have stopped waiting.
@@ -282,7 +286,7 @@ impl<G: ActorGuests> PartitionActor<G> {
             append_results: std::mem::take(&mut inbox.append_results),
             applied: inbox.applied,
             leader_term: inbox.leader_term,
-            confirmation: inbox.confirmation.take(),
+            confirmations: std::mem::take(&mut inbox.confirmations),
             send_results: std::mem::take(&mut inbox.send_results),
             requests,
         };
@@ -395,7 +399,7 @@ impl<G: ActorGuests> PartitionActor<G> {
                 self.consensus.read_index(id, move |is_leader| {
                     let Some(events) = events.upgrade() else { return };
                     events.notify(id, |partition| {
-                        partition.inbox.lock().confirmation = Some((confirmation, is_leader));
+                        partition.inbox.lock().confirmations.push((confirmation, is_leader));
                     });
                 });
             }

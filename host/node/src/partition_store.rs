@@ -6,6 +6,7 @@ use stead_journal::{
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent, RequestId,
     SequenceNumber, SubscriptionCursor, SubscriptionId, TimerPosition, TimerSchedule, TimestampMs,
+    TypeVersion,
 };
 use stead_partition::{
     DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
@@ -65,6 +66,15 @@ impl EngineStore for PartitionStore {
         bytes_max: usize,
     ) -> Result<Vec<Event>, StoreFault> {
         self.store.replay(address, from, to, count_max, bytes_max).map_err(fault)
+    }
+
+    fn event_version(
+        &self,
+        address: &Address,
+        sequence: SequenceNumber,
+    ) -> Result<Option<TypeVersion>, StoreFault> {
+        let events = self.store.events(address, sequence, sequence, 1, 0).map_err(fault)?;
+        Ok(events.first().map(|event| event.version))
     }
 
     fn reply(

@@ -8,6 +8,8 @@ use stead_model::{
 use stead_partition::{GuestFault, Guests};
 use stead_sandbox::{Entity, LoadedComponent, SandboxFault};
 
+use crate::request_keys;
+
 /// A component that entities can be created from.
 #[derive(Debug, Clone)]
 pub enum Component {
@@ -117,14 +119,18 @@ impl Guests for SandboxGuests {
         let Command { address, origin, principal, name, body, .. } = command;
         match (instance, entity) {
             (Instance::Wasm(instance), Some(entity)) => stead_telemetry::execute(command, || {
-                instance.handle(
+                let mut handled = instance.handle(
                     entity,
                     &address.id,
                     &origin.sender(),
                     principal.as_ref(),
                     name,
                     body,
-                )
+                );
+                if let Ok(Ok(outcome)) = &mut handled {
+                    request_keys::add(command, &mut outcome.effects);
+                }
+                handled
             })
             .map_err(fault),
             (Instance::Wasm(_), None) => {

@@ -15,6 +15,9 @@
 //! An entity in memory is a cache of the journal. The engine can drop it at any moment:
 //! after a trap, a failed append or a deployment. It is replayed once the store has
 //! *applied* all batches that changed the entity.
+//!
+//! A [`LocalQuery`] goes to a second engine, on leaders and followers alike. That engine
+//! only reads the store.
 
 #![forbid(unsafe_code)]
 
@@ -27,7 +30,9 @@ mod deployment;
 mod engine;
 mod guests;
 mod input;
+mod local_queries;
 mod outbox;
+mod pacer;
 mod processor;
 mod read_index;
 mod response;
@@ -47,6 +52,7 @@ pub use deployment::{Deployment, ServiceChange};
 pub use engine::{Engine, EngineContext, Leader, Operation};
 pub use guests::{GuestFault, Guests};
 pub use input::{Input, RequestEnvelope};
+pub use local_queries::LocalQuery;
 pub use outbox::OutboxLimits;
 pub use processor::{AppendResult, Context, Inputs, PartitionProcessor, Request};
 pub use read_index::ConfirmationId;

@@ -65,6 +65,8 @@ pub struct Outbox {
     partitions: PartitionCount,
     term: Term,
     limits: OutboxLimits,
+    /// How many times more messages are sent to a partition at once than in one room.
+    window_factor: usize,
     pub quotas: Quotas,
     /// The failures of subscriptions that the node has not taken yet.
     pub problems: Vec<SubscriptionProblem>,
@@ -95,7 +97,8 @@ impl Outbox {
             partitions: config.partitions,
             term,
             limits: config.outbox,
-            quotas: Quotas::new(config.outbox),
+            window_factor: config.message_window_factor(),
+            quotas: Quotas::new(config.outbox, config.message_window_factor()),
             problems: Vec::new(),
             planted_bug: config.planted_bug.filter(|bug| config.has_bug(*bug)),
             requests: BTreeMap::new(),

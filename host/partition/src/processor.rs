@@ -20,8 +20,9 @@ use stead_model::{
 
 use crate::{
     Action, AppendError, BatchNumber, ConfirmationId, Counters, Delivery, Deployment, Engine,
-    EngineConfig, EngineContext, Guests, Input, Leader, Operation, PendingEffect, PlantedBug,
-    RequestEnvelope, Response, SendResult, ServiceChange, StoreReader, SubscriptionProblem,
+    EngineConfig, EngineContext, Guests, Input, Leader, LocalQuery, Operation, PendingEffect,
+    PlantedBug, RequestEnvelope, Response, SendResult, ServiceChange, StoreReader,
+    SubscriptionProblem, local_queries,
     outbox::{CompletedEffect, Outbox, completion_items},
     read_index::UnconfirmedResponses,
     subscriptions::Subscriptions,
@@ -38,21 +39,22 @@ pub struct Inputs<G: Guests, C> {
     pub applied: LogIndex,
     /// The term in which this node leads the partition; `None` if it doesn't.
     pub leader_term: Option<Term>,
-    /// The result of a leadership confirmation: whether this node still leads.
-    pub confirmation: Option<(ConfirmationId, bool)>,
+    /// The results of leadership confirmations: whether this node still leads.
+    pub confirmations: Vec<(ConfirmationId, bool)>,
     /// Requests that arrived.
     pub requests: Vec<RequestEnvelope<C, Request<G, C>>>,
     /// The results of what was sent for effects.
     pub send_results: Vec<SendResult>,
 }
 
-/// A request to the leader of a partition.
-#[expect(clippy::large_enum_variant, reason = "a box would cost each command an allocation")]
+/// A request to a partition. Only the leader serves those that are not local.
 pub enum Request<G: Guests, C> {
     /// A request that waits in the entity's mailbox.
     Entity(EntityRequest),
     /// An operator's request, which needs no code of the entity.
     Operation(Operation<G, C>),
+    /// A query that any replica answers.
+    Local(LocalQuery),
 }
 
 /// The result of an append action.
@@ -92,6 +94,8 @@ pub struct PartitionProcessor<G: Guests, C> {
     is_draining: bool,
     /// Set while this node leads the partition.
     leadership: Option<LeaderTerm<G, C>>,
+    /// Answers local reads. Created for the first one.
+    read_only: Option<Box<Engine<G, C>>>,
     read_index: UnconfirmedResponses<C>,
     /// The engine's actions, before the processor has looked at them.
     engine_actions: Vec<Action<C>>,
@@ -132,13 +136,14 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     #[must_use]
     pub fn new(config: EngineConfig) -> Self {
         Self {
+            read_index: UnconfirmedResponses::new(config.round_trip),
             config,
             deployments: BTreeMap::new(),
             event_names: BTreeMap::new(),
             level: FormatLevel::FIRST,
             is_draining: false,
             leadership: None,
-            read_index: UnconfirmedResponses::default(),
+            read_only: None,
             engine_actions: Vec::new(),
             refused: None,
             totals: Counters::default(),
@@ -154,6 +159,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         actions: &mut Vec<Action<C>>,
     ) -> bool {
         for change in inputs.changes {
+            if let Some(engine) = &mut self.read_only {
+                engine.step(Input::Change(change.clone()), &mut engine_context(context, actions));
+            }
             self.change(change, context);
         }
         self.take_append_results(inputs.append_results, context);
@@ -164,7 +172,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                 self.start_term(term, context);
             }
         }
-        if let Some((id, is_leader)) = inputs.confirmation {
+        for (id, is_leader) in inputs.confirmations {
             let reason = if is_leader { String::new() } else { (context.unavailable_reason)() };
             respond(actions, self.read_index.finish_confirmation(id, is_leader, &reason));
         }
@@ -173,10 +181,13 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         }
         self.take_send_results(inputs.send_results, inputs.applied, context, actions);
         self.read_subscribed_events(inputs.applied, context);
+        let has_local_reads = self.run_read_only_engine(context, actions);
         let more = self.run_engine(context, actions);
         self.send_messages(context, actions);
-        actions.extend(self.read_index.start_confirmation().map(Action::ConfirmLeadership));
-        more || self.can_read_subscribed_events()
+        actions.extend(
+            self.read_index.start_confirmation(context.clock).map(Action::ConfirmLeadership),
+        );
+        more || has_local_reads || self.can_read_subscribed_events()
     }
 
     /// Takes results of append actions, responds to the callers that waited for them, and appends the outcomes
@@ -197,7 +208,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         }
         self.forward_actions(context, actions);
         self.send_messages(context, actions);
-        actions.extend(self.read_index.start_confirmation().map(Action::ConfirmLeadership));
+        actions.extend(
+            self.read_index.start_confirmation(context.clock).map(Action::ConfirmLeadership),
+        );
         let leadership = self.leadership.as_ref();
         leadership.is_some_and(|leadership| leadership.engine.needs_turn())
             || self.refused.is_some()
@@ -208,7 +221,8 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     /// panicked and gets no further turn.
     pub fn abort(&mut self) {
         self.leadership = None;
-        self.read_index = UnconfirmedResponses::default();
+        self.read_only = None;
+        self.read_index = UnconfirmedResponses::new(self.config.round_trip);
         self.engine_actions.clear();
     }
 
@@ -216,12 +230,18 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.read_index.is_empty()
+            && self.read_only.as_ref().is_none_or(|engine| engine.is_idle())
             && self.leadership.as_ref().is_none_or(|leadership| leadership.engine.is_idle())
     }
 
-    /// The partition's counters, over all terms in which this node was the leader.
+    /// The partition's counters, over all terms in which this node was the leader, and of local reads.
     #[must_use]
     pub fn counters(&self, guests: &G) -> Counters {
+        let local = self.read_only.as_ref().map(|engine| engine.counters(guests));
+        self.leader_counters(guests) + local.unwrap_or_default()
+    }
+
+    fn leader_counters(&self, guests: &G) -> Counters {
         let leadership = self.leadership.as_ref();
         let current = leadership.map(|leadership| Counters {
             pending_effects: leadership.outbox.len() as u64,
@@ -251,7 +271,8 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     #[must_use]
     pub fn next_wake(&self) -> Option<TimestampMs> {
         let LeaderTerm { timers, engine, .. } = self.leadership.as_ref()?;
-        timers.next_wake().into_iter().chain(engine.next_wake()).min()
+        let paced = [engine.next_append(), self.read_index.next_start()];
+        [timers.next_wake(), engine.next_wake()].into_iter().chain(paced).flatten().min()
     }
 
     fn take_request<S: StoreReader>(
@@ -260,20 +281,71 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         context: &mut Context<'_, G, S>,
         actions: &mut Vec<Action<C>>,
     ) {
-        let Some(LeaderTerm { engine, outbox, timers, .. }) = &mut self.leadership else {
-            let response = Response::Unavailable((context.unavailable_reason)());
-            return actions.push(Action::Respond { caller, response });
-        };
-        let cx = &mut engine_context(context, &mut self.engine_actions);
-        match request {
-            Request::Entity(EntityRequest::Command(command)) if outbox.quotas.refuses(&command) => {
+        match (request, &mut self.leadership) {
+            (Request::Local(request), _) => {
+                self.take_local_query(
+                    RequestEnvelope { request, deadline, caller },
+                    context,
+                    actions,
+                );
+            }
+            (Request::Entity(_) | Request::Operation(_), None) => {
+                let response = Response::Unavailable((context.unavailable_reason)());
+                actions.push(Action::Respond { caller, response });
+            }
+            (Request::Entity(EntityRequest::Command(command)), Some(leadership))
+                if leadership.outbox.quotas.refuses(&command) =>
+            {
                 actions.push(Action::Respond { caller, response: Response::MailboxFull });
             }
-            Request::Entity(request) => {
+            (Request::Entity(request), Some(LeaderTerm { engine, .. })) => {
+                let cx = &mut engine_context(context, &mut self.engine_actions);
                 engine.step(Input::Request(RequestEnvelope { request, deadline, caller }), cx);
             }
-            Request::Operation(operation) => Leader::run(engine, timers, operation, caller, cx),
+            (Request::Operation(operation), Some(LeaderTerm { engine, timers, .. })) => {
+                let cx = &mut engine_context(context, &mut self.engine_actions);
+                Leader::run(engine, timers, operation, caller, cx);
+            }
         }
+    }
+
+    /// The responses need no read index, so they go to `actions` directly.
+    fn take_local_query<S: StoreReader>(
+        &mut self,
+        envelope: RequestEnvelope<C, LocalQuery>,
+        context: &mut Context<'_, G, S>,
+        actions: &mut Vec<Action<C>>,
+    ) {
+        let cx = &mut engine_context(context, actions);
+        let engine = self.read_only.get_or_insert_with(|| {
+            let mut engine = Box::new(Engine::read_only(self.config.clone()));
+            let deployments = self.deployments.values().cloned().map(ServiceChange::Deploy);
+            for change in deployments.chain(self.is_draining.then_some(ServiceChange::Drain)) {
+                engine.step(Input::Change(change), cx);
+            }
+            engine
+        });
+        local_queries::admit(engine, envelope, cx);
+    }
+
+    /// Returns whether another turn is needed.
+    fn run_read_only_engine<S: StoreReader>(
+        &mut self,
+        context: &mut Context<'_, G, S>,
+        actions: &mut Vec<Action<C>>,
+    ) -> bool {
+        let Some(engine) = &mut self.read_only else { return false };
+        let leader = self.leadership.as_mut().map(|leadership| &mut leadership.engine);
+        local_queries::share_memory(&self.config, engine, leader, context.guests);
+        let cx = &mut engine_context(context, actions);
+        let earlier = cx.actions.len();
+        let more = engine.turn(cx);
+        let mut new = actions.iter().skip(earlier);
+        assert!(
+            new.all(|action| matches!(action, Action::Respond { .. })),
+            "a local read has an effect"
+        );
+        more
     }
 
     fn take_send_results<S: StoreReader>(
@@ -384,6 +456,9 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
     /// Passes the engine's actions on, except responses that need a read index and batches
     /// for which the disk has no space.
     fn forward_actions<S>(&mut self, context: &Context<'_, G, S>, actions: &mut Vec<Action<C>>) {
+        if let Some(leadership) = &mut self.leadership {
+            respond(actions, self.read_index.add_early_reads(leadership.engine.take_early_reads()));
+        }
         for action in self.engine_actions.drain(..) {
             match action {
                 Action::Respond { caller, response }
@@ -447,7 +522,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
         self.input(Input::AppendFailed { from, error }, context);
         self.forward_actions(context, actions);
         respond(actions, self.read_index.abort(&reason));
-        self.totals = self.counters(context.guests).after_term();
+        self.totals = self.leader_counters(context.guests).after_term();
         self.leadership = None;
     }
 

@@ -20,6 +20,8 @@ pub enum Response {
     },
     /// The reply to a query. The state that it shows is durable.
     QueryReply(Vec<u8>),
+    /// The store lacks events that a [`LocalQuery`](crate::LocalQuery) requires.
+    Behind,
     /// The snapshot at this sequence number is durable.
     SnapshotStored(SequenceNumber),
     /// No snapshot was stored, and why.
@@ -86,6 +88,7 @@ impl Response {
             | Self::ActivationFailed(_)
             | Self::SnapshotRefused(_) => true,
             Self::SnapshotStored(_)
+            | Self::Behind
             | Self::UnknownType
             | Self::UnknownName { .. }
             | Self::MailboxFull

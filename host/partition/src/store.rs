@@ -33,6 +33,13 @@ pub trait StoreReader {
         bytes_max: usize,
     ) -> Result<Vec<Event>, StoreFault>;
 
+    /// The version of the type that recorded an event; `None` if the event is not stored.
+    fn event_version(
+        &self,
+        address: &Address,
+        sequence: SequenceNumber,
+    ) -> Result<Option<TypeVersion>, StoreFault>;
+
     /// The reply recorded under a request id. An expired reply may still be returned; the
     /// engine checks `expires_at`.
     fn reply(
@@ -163,6 +170,13 @@ pub struct EntityRecord {
 }
 
 impl EntityRecord {
+    /// The record of an entity that has never recorded an outcome.
+    pub(crate) const EMPTY: Self = Self {
+        last_sequence: SequenceNumber(0),
+        deleted_through: SequenceNumber(0),
+        first_stored: SequenceNumber(1),
+    };
+
     /// The number of events that make up the state. `None` if some are no longer stored.
     pub(crate) fn complete_history(&self) -> Option<u64> {
         (self.first_stored <= self.deleted_through.next())

@@ -143,6 +143,14 @@ impl StoreReader for EmptyStore {
         Ok(FeedPage { events: vec![], position, is_last: true, is_from_log: false })
     }
 
+    fn event_version(
+        &self,
+        _: &Address,
+        _: SequenceNumber,
+    ) -> Result<Option<TypeVersion>, StoreFault> {
+        Ok(None)
+    }
+
     fn entity(&self, _: &Address) -> Result<Option<EntityRecord>, StoreFault> {
         Ok(None)
     }

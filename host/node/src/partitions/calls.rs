@@ -1,8 +1,8 @@
-//! Submits requests to the partitions that this node leads, and waits for the responses.
+//! Submits requests to the partitions of this node, and waits for the responses.
 
-use stead_api::{CallError, CommandReply};
+use stead_api::{CallError, CommandReply, Freshness};
 use stead_model::{Address, Command, EntityRequest, PartitionId, Query};
-use stead_partition::{Leader, Request, Response};
+use stead_partition::{Leader, LocalQuery, Request, Response};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::Partitions;
@@ -43,6 +43,28 @@ impl<G: ActorGuests> Partitions<G> {
         match self.call(EntityRequest::Query(query), deadline).await? {
             (_, Response::QueryReply(body)) => Ok(body),
             (context, response) => Err(context.error(response)),
+        }
+    }
+
+    /// Answers a query from this node's store, whichever node leads. The state includes all entries that were applied
+    /// before this call. `None` if the store lacks the sequence number of `freshness`. The caller checks the staleness.
+    ///
+    /// # Errors
+    /// See [`CallError`].
+    pub async fn local_query(
+        &self,
+        query: Query,
+        freshness: Freshness,
+        deadline: Instant,
+    ) -> Result<Option<Vec<u8>>, CallError> {
+        let id = self.0.count.partition_of(&query.address);
+        let context = CallContext::of_query(&query, id, &self.0.incident_prefix);
+        let Freshness { sequence_min, is_after_deletion, .. } = freshness;
+        let request = Request::Local(LocalQuery { query, sequence_min, is_after_deletion });
+        match self.submit(id, request, &context, deadline).await? {
+            Response::QueryReply(body) => Ok(Some(body)),
+            Response::Behind => Ok(None),
+            response => Err(context.error(response)),
         }
     }
 

@@ -6,7 +6,7 @@
 use stead_model::SequenceNumber;
 
 use super::{
-    Engine, EngineContext,
+    Engine, EngineContext, catch_up,
     entities::{Activation, ActivationFailure, Basis, EntityKey},
     instances::InstanceId,
     replay::{
@@ -15,6 +15,10 @@ use super::{
     },
 };
 use crate::{EntityRecord, GuestFault, Guests, PlantedBug, StoreReader};
+
+/// How long a read-only engine doesn't retry an activation that could not read the store, in milliseconds. Usually the
+/// leader has dropped events during the replay.
+const READ_ONLY_RETRY_MS: u64 = 200;
 
 impl<G: Guests, C> Engine<G, C> {
     /// Activates an entity now, or queues its activation.
@@ -99,11 +103,7 @@ impl<G: Guests, C> Engine<G, C> {
     ) {
         let Some(entity) = self.entities.get_mut(key) else { return };
         let record = match cx.store.entity(&entity.address) {
-            Ok(record) => record.unwrap_or(EntityRecord {
-                last_sequence: SequenceNumber::default(),
-                deleted_through: SequenceNumber::default(),
-                first_stored: SequenceNumber::default().next(),
-            }),
+            Ok(record) => record.unwrap_or(EntityRecord::EMPTY),
             Err(fault) => return self.activation_failed(key, ReplayError::Store(fault), cx),
         };
         entity.last_sequence = record.last_sequence;
@@ -147,10 +147,14 @@ impl<G: Guests, C> Engine<G, C> {
         precautions: Precautions,
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
+        let Some(address) = self.entities.get(key).map(|entity| entity.address.clone()) else {
+            return;
+        };
+        if let Err(error) = self.check_writer_is_known(&address, record, cx) {
+            return self.activation_failed(key, error, cx);
+        }
         let Some(instance) = self.instance_for(key, cx) else { return };
-        let Some(entity) = self.entities.get(key) else { return };
-        let Some(deployed) = self.types.get(&entity.address.entity_type) else { return };
-        let address = entity.address.clone();
+        let Some(deployed) = self.types.get(&address.entity_type) else { return };
         let history = record.complete_history().filter(|_| !precautions.needs_any_snapshot);
         let is_short = history.is_some_and(|events| events <= self.config.short_history_events_max);
         let version = deployed.deployment.version;
@@ -184,7 +188,7 @@ impl<G: Guests, C> Engine<G, C> {
         self.advance_replay(key, replay.with_precautions(precautions), cx);
     }
 
-    fn advance_replay<S: StoreReader>(
+    pub(super) fn advance_replay<S: StoreReader>(
         &mut self,
         key: EntityKey,
         mut replay: Replay<G::Entity>,
@@ -256,13 +260,17 @@ impl<G: Guests, C> Engine<G, C> {
         cx: &EngineContext<'_, G, S, C>,
     ) {
         let Replay { instance, handle, started_after, events, bytes, started_us, .. } = replay;
+        if replay.is_catch_up {
+            self.set_activation(key, Activation::Active { instance, handle });
+            return self.wake(key);
+        }
         let took_us = cx.guests.clock_us().saturating_sub(started_us);
         self.activated(key, Activation::Active { instance, handle }, started_after);
         if let Some(entity) = self.entities.get_mut(key) {
             entity.bytes_since_snapshot = u32::try_from(bytes).unwrap_or(u32::MAX);
             entity.replayed_events = u32::try_from(events).unwrap_or(u32::MAX);
             entity.replayed_us = u32::try_from(took_us).unwrap_or(u32::MAX);
-            if entity.basis == Basis::StaleSnapshot {
+            if entity.basis == Basis::StaleSnapshot && self.read_only.is_none() {
                 self.request_rebuild(key);
             }
         }
@@ -283,6 +291,7 @@ impl<G: Guests, C> Engine<G, C> {
         entity.bytes_since_snapshot = 0;
         entity.replayed_events = 0;
         entity.replayed_us = 0;
+        entity.activated_at_s = catch_up::seconds(entity.used_at);
         self.wake(key);
     }
 
@@ -321,6 +330,10 @@ impl<G: Guests, C> Engine<G, C> {
     ) {
         let Some(entity) = self.entities.get(key) else { return };
         let address = entity.address.clone();
+        let retry_ms = match error {
+            ReplayError::Store(_) if self.read_only.is_some() => READ_ONLY_RETRY_MS,
+            _ => self.config.activation_retry_ms,
+        };
         let (reason, fault) = match error {
             ReplayError::Guest(fault) => (fault.to_string(), Some(fault)),
             ReplayError::Apply(failure) => (failure.to_string(), fault_with_event(&failure)),
@@ -333,7 +346,7 @@ impl<G: Guests, C> Engine<G, C> {
             (self.report_incident(&address, &fault), fault)
         });
         tracing::warn!(entity = %address, %reason, "an entity can't be activated");
-        let retry_at = cx.now.plus_ms(self.config.activation_retry_ms);
+        let retry_at = cx.now.plus_ms(retry_ms);
         let failure = ActivationFailure { reason: reason.into(), retry_at, fault };
         self.set_activation(key, Activation::Failed(Box::new(failure)));
         self.wake(key);

@@ -38,6 +38,8 @@ pub struct Entity<E, C> {
     pub replayed_events: u32,
     /// The replay's time, in microseconds.
     pub replayed_us: u32,
+    /// About when the entity was activated, in [seconds](super::catch_up::seconds).
+    pub activated_at_s: u32,
     /// What the state of the activation follows from.
     pub basis: Basis,
     /// Used since the eviction hand last passed.
@@ -128,6 +130,7 @@ impl<E, C> Entity<E, C> {
             bytes_since_snapshot: 0,
             replayed_events: 0,
             replayed_us: 0,
+            activated_at_s: 0,
             basis: Basis::DeployedCode,
             recently_used: true,
             is_runnable: false,

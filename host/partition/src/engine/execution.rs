@@ -29,6 +29,19 @@ impl<G: Guests, C> Engine<G, C> {
         envelope: RequestEnvelope<C>,
         cx: &mut EngineContext<'_, G, S, C>,
     ) -> Option<RequestEnvelope<C>> {
+        let unserved = self.serve_or_return(key, envelope, cx);
+        if let (None, Some(read_only)) = (&unserved, &mut self.read_only) {
+            read_only.query_served(key);
+        }
+        unserved
+    }
+
+    fn serve_or_return<S: StoreReader>(
+        &mut self,
+        key: EntityKey,
+        envelope: RequestEnvelope<C>,
+        cx: &mut EngineContext<'_, G, S, C>,
+    ) -> Option<RequestEnvelope<C>> {
         if cx.now > envelope.deadline {
             cx.respond(envelope.caller, Response::DeadlinePassed);
             return None;
@@ -78,6 +91,7 @@ impl<G: Guests, C> Engine<G, C> {
                 return None;
             }
         };
+        self.catch_up(key, cx);
         self.activate(key, cx);
         match &self.entities.get(key)?.activation {
             Activation::Active { .. } => {

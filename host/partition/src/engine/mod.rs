@@ -3,8 +3,10 @@
 mod activation;
 mod address_index;
 mod append_failure;
+mod appends;
 mod batches;
 mod budget_queue;
+mod catch_up;
 mod circuit_breakers;
 mod deployment;
 mod entities;
@@ -35,6 +37,7 @@ pub use self::operations::{Leader, Operation};
 use self::{
     batches::Batches,
     budget_queue::BudgetQueue,
+    catch_up::ReadOnly,
     circuit_breakers::CircuitBreakers,
     entities::{Activation, Entities, EntityKey},
     eviction::Eviction,
@@ -45,7 +48,7 @@ use self::{
 };
 use crate::{
     Action, BatchNumber, Counters, EngineConfig, Guests, Input, PlantedBug, Response,
-    ServiceChange, StoreReader,
+    ServiceChange, StoreReader, pacer::Pacer, read_index::EarlyReads,
 };
 
 /// What an engine may use during a step or a turn, and where it puts its actions.
@@ -85,12 +88,15 @@ impl<G, S, C> EngineContext<'_, G, S, C> {
 pub struct Engine<G: Guests, C> {
     config: EngineConfig,
     term: Term,
+    /// Set if the engine only answers local reads, and belongs to no term.
+    read_only: Option<ReadOnly>,
     /// The cluster's level, which decides what the log may have.
     level: FormatLevel,
     types: Types<G>,
     entities: Entities<G::Entity, C>,
     instances: Instances<G>,
     batches: Batches<C>,
+    pacer: Pacer,
     circuit_breakers: CircuitBreakers,
     /// Entities whose mailboxes can be served.
     runnable: VecDeque<EntityKey>,
@@ -127,8 +133,10 @@ impl<G: Guests, C> Engine<G, C> {
     #[must_use]
     pub fn new(config: EngineConfig, term: Term) -> Self {
         Self {
+            pacer: Pacer::new(config.in_flight_max, config.round_trip),
             config,
             term,
+            read_only: None,
             level: FormatLevel::FIRST,
             types: Types::new(),
             entities: Entities::default(),
@@ -206,6 +214,12 @@ impl<G: Guests, C> Engine<G, C> {
         self.appends_empty_batch = self.log_failure.is_none();
     }
 
+    /// Changes how many entities may be active, and how much memory their instances may use.
+    pub(crate) fn set_memory_limits(&mut self, active_max: usize, memory_bytes_max: usize) {
+        self.config.active_max = active_max;
+        self.config.memory_bytes_max = memory_bytes_max;
+    }
+
     /// Whether no request and no batch is in progress.
     #[must_use]
     pub fn is_idle(&self) -> bool {
@@ -247,15 +261,9 @@ impl<G: Guests, C> Engine<G, C> {
             || ((self.batches.open_items() > 0 || self.appends_empty_batch) && can_append)
     }
 
-    /// Appends the open batch, unless too many are in flight.
-    pub(crate) fn append_open_batch<S>(&mut self, cx: &mut EngineContext<'_, G, S, C>) {
-        if self.batches.in_flight() >= self.config.in_flight_max {
-            return;
-        }
-        let closes_empty_batch = std::mem::take(&mut self.appends_empty_batch);
-        if let Some((batch, items)) = self.batches.close(closes_empty_batch) {
-            cx.actions.push(Action::Append { term: self.term, batch, appended_at: cx.now, items });
-        }
+    /// Returns the responses whose read index was requested before their commit.
+    pub(crate) fn take_early_reads(&mut self) -> EarlyReads<C> {
+        self.batches.take_early_reads()
     }
 
     /// Sends a response once a batch is committed.
@@ -271,6 +279,8 @@ impl<G: Guests, C> Engine<G, C> {
                 && matches!(response, Response::QueryReply(_)));
         if too_early || self.batches.is_committed(batch) {
             cx.respond(caller, response);
+        } else if self.pacer.is_enabled() && response.needs_read_index() {
+            self.batches.hold_early_read(batch, caller, response);
         } else {
             self.batches.hold(batch, caller, response);
         }

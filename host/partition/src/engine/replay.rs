@@ -13,7 +13,7 @@ use super::{
 use crate::{EntityRecord, GuestFault, Guests, StoreFault, StoreReader};
 
 /// The events in the first guest call of a replay.
-const FIRST_CALL_EVENTS: usize = 16;
+pub const FIRST_CALL_EVENTS: usize = 16;
 /// After a quick call, the next has this many times the events.
 const CALL_GROWTH: usize = 4;
 
@@ -33,6 +33,8 @@ pub struct Replay<E> {
     pub snapshot_version: Option<TypeVersion>,
     /// Whether a snapshot was left out because another version took it.
     pub has_skipped_version: bool,
+    /// Whether the entity was active, and only gets newer events.
+    pub is_catch_up: bool,
     /// The events in the next guest call.
     call_events: usize,
     pub precautions: Precautions,
@@ -169,6 +171,7 @@ pub fn start<G: Guests, S: StoreReader, C>(
         started_after,
         snapshot_version,
         has_skipped_version,
+        is_catch_up: false,
         call_events: FIRST_CALL_EVENTS,
         precautions: Precautions::default(),
         events: 0,
@@ -258,6 +261,30 @@ fn create<G: Guests, S: StoreReader, C>(
 }
 
 impl<E> Replay<E> {
+    /// A replay that gives an active entity the events after `after`.
+    pub fn catch_up(
+        instance: InstanceId,
+        handle: E,
+        after: SequenceNumber,
+        through: SequenceNumber,
+    ) -> Self {
+        Self {
+            instance,
+            handle,
+            next: after.next(),
+            through,
+            started_after: after,
+            snapshot_version: None,
+            has_skipped_version: false,
+            is_catch_up: true,
+            call_events: FIRST_CALL_EVENTS,
+            precautions: Precautions::default(),
+            events: 0,
+            bytes: 0,
+            started_us: 0,
+        }
+    }
+
     pub fn with_precautions(self, precautions: Precautions) -> Self {
         Self { precautions, ..self }
     }

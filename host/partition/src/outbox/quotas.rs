@@ -9,7 +9,7 @@ use stead_model::{Address, Command, Origin, SubscriptionId};
 
 use super::OrderingKey;
 
-/// The largest quota of one subscription. The events that it has read last may exceed it.
+/// The largest quota of one subscription in one room. The events that it has read last may exceed it.
 const SUBSCRIPTION_MAX: OutboxLimits = OutboxLimits { effects_max: 256, bytes_max: 1 << 20 };
 /// The reserve for events, as a multiple of the outbox's limits. Only very large or retried events fill it.
 const EVENT_RESERVE: usize = 4;
@@ -27,6 +27,7 @@ pub struct OutboxLimits {
 pub struct Quotas {
     limits: OutboxLimits,
     subscription_limits: OutboxLimits,
+    subscription_effects_max: usize,
     /// The messages of entities, and their number by sender.
     messages: Usage,
     senders: HashMap<Address, usize>,
@@ -42,10 +43,11 @@ struct Usage {
 }
 
 impl Quotas {
-    pub(super) fn new(limits: OutboxLimits) -> Self {
+    pub(super) fn new(limits: OutboxLimits, window_factor: usize) -> Self {
         Self {
             limits,
             subscription_limits: SUBSCRIPTION_MAX,
+            subscription_effects_max: SUBSCRIPTION_MAX.effects_max * window_factor,
             messages: Usage::default(),
             senders: HashMap::new(),
             events: Usage::default(),
@@ -57,7 +59,7 @@ impl Quotas {
     pub fn set_subscription_count(&mut self, count: usize) {
         let share = |total: usize, max| (total / 2 / count.max(1)).clamp(1, max);
         self.subscription_limits = OutboxLimits {
-            effects_max: share(self.limits.effects_max, SUBSCRIPTION_MAX.effects_max),
+            effects_max: share(self.limits.effects_max, self.subscription_effects_max),
             bytes_max: share(self.limits.bytes_max, SUBSCRIPTION_MAX.bytes_max),
         };
     }

@@ -28,8 +28,10 @@ impl Outbox {
         {
             self.due.pop_first();
             let Some(pending) = self.requests.get(&id) else { continue };
-            let (queue_id, sending_max) =
-                (pending.queue_id(self.partition), pending.policy().sending_max);
+            let queue_id = pending.queue_id(self.partition);
+            let is_in_cluster = matches!(queue_id, SendQueueId::Partition(..));
+            let factor = if is_in_cluster { self.window_factor } else { 1 };
+            let sending_max = pending.policy().sending_max * factor;
             let queue = self.queues.entry(queue_id.clone()).or_default();
             if queue.sending >= sending_max {
                 queue.waiting.push_back(id);

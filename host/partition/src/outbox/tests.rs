@@ -545,3 +545,14 @@ fn stalled_events_leave_the_outbox_to_entities() {
     assert!(!outbox.quotas.refuses_commands_to(&address("a")));
     assert!(outbox.has_space_for(&"thing/others".into()));
 }
+
+#[test]
+fn more_messages_are_in_flight_between_regions() {
+    let round_trip = stead_model::RoundTrip(std::time::Duration::from_millis(150));
+    let partitions = PartitionCount::new(1).expect("a count");
+    let config = EngineConfig { partitions, round_trip, ..EngineConfig::default() };
+    let mut outbox = Outbox::new(&config, Term(2));
+    outbox.load(&MemoryStore::default(), LogIndex(0)).expect("the store is empty");
+    (1..=1_000).for_each(|index| outbox.add(effect(index, &index.to_string(), "b", None)));
+    assert_eq!(send(&mut outbox, NOW).len(), 4 * SENDING_MAX);
+}

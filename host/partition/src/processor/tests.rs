@@ -1,5 +1,7 @@
 //! Tests of the processor with native guests and a store in memory.
 
+mod regions;
+
 use bytes::Bytes;
 use stead_model::{
     Attempt, Command, EntityRequest, LogIndex, Origin, Query, RequestId, Term, TimestampMs,
@@ -22,6 +24,7 @@ struct Harness {
     guests: NativeGuests,
     store: MemoryStore,
     disk_is_full: bool,
+    now: TimestampMs,
 }
 
 fn inputs(leader_term: Option<Term>) -> Inputs<NativeGuests, &'static str> {
@@ -30,7 +33,7 @@ fn inputs(leader_term: Option<Term>) -> Inputs<NativeGuests, &'static str> {
         append_results: vec![],
         applied: LogIndex(0),
         leader_term,
-        confirmation: None,
+        confirmations: vec![],
         requests: vec![],
         send_results: vec![],
     }
@@ -66,11 +69,16 @@ fn query(caller: &'static str) -> Inputs<NativeGuests, &'static str> {
 impl Harness {
     /// A processor that leads its partition and serves one type.
     fn new() -> Self {
+        Self::with_config(EngineConfig::default())
+    }
+
+    fn with_config(config: EngineConfig) -> Self {
         let mut harness = Self {
-            processor: PartitionProcessor::new(EngineConfig::default()),
+            processor: PartitionProcessor::new(config),
             guests: NativeGuests::default(),
             store: MemoryStore::default(),
             disk_is_full: false,
+            now: TimestampMs(1),
         };
         let changes = vec![ServiceChange::Deploy(deployment(1, Code::sound(), NEVER))];
         harness.turn(Inputs { changes, ..inputs(Some(TERM)) });
@@ -78,9 +86,9 @@ impl Harness {
     }
 
     fn turn(&mut self, inputs: Inputs<NativeGuests, &'static str>) -> Vec<Action<&'static str>> {
-        let (mut actions, disk_is_full) = (vec![], self.disk_is_full);
+        let (mut actions, disk_is_full, now) = (vec![], self.disk_is_full, self.now);
         let mut context = Context {
-            clock: &|| TimestampMs(1),
+            clock: &|| now,
             guests: &mut self.guests,
             store: &self.store,
             is_sole_voter: false,
@@ -101,8 +109,8 @@ fn query_reply_waits_for_leadership_confirmation() {
     let mut harness = Harness::new();
     let id = ConfirmationId(1);
     assert_eq!(harness.turn(query("caller")), [Action::ConfirmLeadership(id)]);
-    let confirmation = Some((id, true));
-    let actions = harness.turn(Inputs { confirmation, ..inputs(Some(TERM)) });
+    let confirmations = vec![(id, true)];
+    let actions = harness.turn(Inputs { confirmations, ..inputs(Some(TERM)) });
     let response = Response::QueryReply(b"0 ".to_vec());
     assert_eq!(actions, [Action::Respond { caller: "caller", response }]);
     assert!(harness.processor.is_idle());

@@ -9,7 +9,7 @@ use std::{
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, Item, Lifecycle, LogIndex,
     OutcomeItem, RequestId, SequenceNumber, SnapshotItem, SubscriptionCursor, SubscriptionId,
-    TimerPosition, TimerSchedule, TimestampMs,
+    TimerPosition, TimerSchedule, TimestampMs, TypeVersion,
 };
 
 use crate::{
@@ -20,6 +20,8 @@ use crate::{
 #[derive(Debug, Clone, Default)]
 pub struct StoredEntity {
     pub events: BTreeMap<u64, Event>,
+    /// The version that recorded the last event.
+    pub last_version: TypeVersion,
     pub last: u64,
     pub deleted_through: u64,
     pub first: u64,
@@ -53,6 +55,7 @@ impl StoredEntity {
         assert_eq!(outcome.first_sequence.get(), self.last + 1, "sequence numbers are dense");
         for event in &outcome.events {
             self.last += 1;
+            self.last_version = outcome.version;
             self.events.insert(self.last, event.clone());
         }
         let reply = RecordedReply {
@@ -185,6 +188,15 @@ impl StoreReader for MemoryStore {
             **sequence == from.get() || bytes <= bytes_max
         });
         Ok(fitting.map(|(_, event)| event.clone()).collect())
+    }
+
+    fn event_version(
+        &self,
+        address: &Address,
+        _: SequenceNumber,
+    ) -> Result<Option<TypeVersion>, StoreFault> {
+        self.check_damage()?;
+        Ok(self.entities.borrow().get(address).map(|stored| stored.last_version))
     }
 
     fn reply(
