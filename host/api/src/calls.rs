@@ -1,6 +1,10 @@
 //! Calls to entities: requests, replies and errors.
 
-use std::{borrow::Cow, net::SocketAddr, time::Instant};
+use std::{
+    borrow::Cow,
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -20,6 +24,15 @@ pub trait CallService {
 
     /// Sends a query to its entity. Responds within the deadline.
     fn query(&self, query: Query, deadline: Instant) -> BoxFuture<'_, Result<Vec<u8>, CallError>>;
+
+    /// Answers a query from a replica in this node's region. Asks the leader if no such replica is
+    /// fresh enough. Responds within the deadline.
+    fn local_query(
+        &self,
+        query: Query,
+        freshness: Freshness,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<LocalReply, CallError>>;
 
     /// Returns the ingress address of the node that leads an entity, if that is another node. A
     /// loopback address is valid only for clients on this machine.
@@ -46,6 +59,28 @@ pub struct CommandReply {
     pub request: RequestId,
     /// Whether this is the recorded reply to an earlier call with the same request id.
     pub replayed: bool,
+}
+
+/// What the caller of a local read requires of the state. The default accepts any committed state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Freshness {
+    /// The highest [staleness](LocalReply::staleness). `None` also accepts an unknown staleness.
+    pub staleness_max: Option<Duration>,
+    /// The state includes the entity's events up to this number: [`CommandReply::sequence`], to read
+    /// one's own writes.
+    pub sequence_min: SequenceNumber,
+    /// The state also includes the deletion after that event. A deletion has no number of its own.
+    pub is_after_deletion: bool,
+}
+
+/// The entity's answer to a local read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LocalReply {
+    /// The reply or the rejection. Both show the entity's state.
+    pub result: Result<Vec<u8>, Rejection>,
+    /// The state includes every command that was acknowledged more than this long before the query was
+    /// sent. Zero if the read was linearizable, `None` if the replica knows no bound.
+    pub staleness: Option<Duration>,
 }
 
 /// What became of a command that the client didn't wait for.
@@ -152,6 +187,18 @@ pub enum CallError {
     /// or may not be recorded. The router converts this to `OutcomeUnknown` or `LeadersCrashed`.
     #[error("the partition's engine crashed while the request was in progress")]
     EngineCrashed,
+    /// This cluster is a standby, or no longer the primary. This attempt recorded nothing.
+    #[error(
+        "this cluster is not the primary, so it serves only local reads and views; {}",
+        primary.as_ref().map_or_else(
+            || "the primary's address is not known here".into(),
+            |url| format!("send the request to {url}")
+        )
+    )]
+    NotPrimary {
+        /// The base URL of the primary's ingress, if known.
+        primary: Option<String>,
+    },
 }
 
 /// What may be recorded under the request id of a command that failed.
@@ -184,6 +231,7 @@ impl CallError {
             | Self::Unavailable { .. }
             | Self::CircuitOpen { .. }
             | Self::DiskFull { .. }
+            | Self::NotPrimary { .. }
             | Self::DeadlinePassed => PossibleRecord::EarlierAttempt,
             Self::OutcomeUnknown { .. } | Self::LeadersCrashed { .. } | Self::EngineCrashed => {
                 PossibleRecord::AnyAttempt

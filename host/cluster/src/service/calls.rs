@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Instant};
 
 use futures::future::BoxFuture;
-use stead_api::{CallError, CallService, CommandReply, DeferredCommand};
+use stead_api::{CallError, CallService, CommandReply, DeferredCommand, Freshness, LocalReply};
 use stead_model::{Address, Command, Query, RequestId};
 
 use crate::{cluster::Cluster, requests::deferred_command};
@@ -19,6 +19,15 @@ impl CallService for Cluster {
 
     fn query(&self, query: Query, deadline: Instant) -> BoxFuture<'_, Result<Vec<u8>, CallError>> {
         Box::pin(self.0.core.query(query, deadline.into()))
+    }
+
+    fn local_query(
+        &self,
+        query: Query,
+        freshness: Freshness,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<LocalReply, CallError>> {
+        Box::pin(self.0.core.local_query(query, freshness, deadline.into()))
     }
 
     fn other_leader(&self, address: &Address) -> Option<SocketAddr> {
