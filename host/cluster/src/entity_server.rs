@@ -107,7 +107,8 @@ mod tests {
         let (clock, config) = (Clock::system(), EngineConfig::default());
         let partitions =
             Partitions::new(test.count, consensus.clone(), clock, &config, &test.events);
-        let groups = OwnGroups { consensus: consensus.clone(), count: test.count };
+        let groups =
+            OwnGroups { consensus: consensus.clone(), count: test.count, gate: Default::default() };
         let catalog = Arc::new(EmptyCatalog(|| ()));
         let server = Arc::new(EntityServer::<SandboxGuests> { groups, partitions, catalog });
         let list = || {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::{
     HeaderName, HeaderValue, Response, StatusCode,
-    header::{ALLOW, CONTENT_TYPE, RETRY_AFTER},
+    header::{ALLOW, CONTENT_TYPE, LOCATION, RETRY_AFTER},
 };
 use http_body_util::Full;
 use serde::Serialize;
@@ -12,6 +12,9 @@ use crate::json::{self, JsonError, ObjectWriter};
 
 /// The header with a command's request id.
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("stead-request-id");
+
+/// The header with the base URL of the primary's ingress.
+pub const PRIMARY: HeaderName = HeaderName::from_static("stead-primary");
 
 /// The content type of problems.
 pub const PROBLEM_JSON: HeaderValue = HeaderValue::from_static("application/problem+json");
@@ -149,6 +152,21 @@ impl Problem {
             );
         }
         self
+    }
+
+    /// Makes a problem that names the [primary](PRIMARY) a redirection to the same path and query there. Only for the
+    /// ingress: the primary's admin API has another address.
+    #[must_use]
+    pub fn redirecting_to_primary(mut self, path_and_query: &str) -> Self {
+        let Some((_, primary)) = self.headers.iter().find(|(name, _)| *name == PRIMARY) else {
+            return self;
+        };
+        let base = primary.to_str().unwrap_or_default().trim_end_matches('/');
+        let Ok(location) = HeaderValue::try_from(format!("{base}{path_and_query}")) else {
+            return self;
+        };
+        self.status = StatusCode::TEMPORARY_REDIRECT;
+        self.with_header(LOCATION, location)
     }
 
     /// The last part of the problem's `type`.

@@ -1,11 +1,14 @@
 //! Maps errors of the [service](stead_api::Service) to HTTP problems.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use http::StatusCode;
+use http::{HeaderValue, StatusCode};
 use stead_api::{CallError, ClusterChangeError, CollectionError, DeployError, ViewError};
 use stead_model::{EntityType, Rejection, RequestId};
 
-use crate::{json, problem::Problem};
+use crate::{
+    json,
+    problem::{PRIMARY, Problem},
+};
 
 /// When to retry, in milliseconds, after an error that doesn't say.
 const RETRY_AFTER_MS: u64 = 1_000;
@@ -63,6 +66,17 @@ pub fn call_problem(error: CallError, known_types: &[String]) -> Problem {
         CallError::LeadersCrashed { .. } | CallError::EngineCrashed => {
             Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "leaders-crashed", text)
         }
+        CallError::NotPrimary { primary } => not_primary_problem(text, primary),
+    }
+}
+
+/// `503` for a request that only the primary serves. The ingress makes it a
+/// [redirection](Problem::redirecting_to_primary) if the primary is known.
+fn not_primary_problem(text: String, primary: Option<String>) -> Problem {
+    let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-primary", text);
+    match primary.and_then(|url| Some((HeaderValue::try_from(&url).ok()?, url))) {
+        Some((header, url)) => problem.with("primary", &url).with_header(PRIMARY, header),
+        None => problem.retry_after_ms(RETRY_AFTER_MS),
     }
 }
 
@@ -205,6 +219,9 @@ pub fn collection_problem(error: CollectionError) -> Problem {
         }
         CollectionError::Unconfirmed(_) => {
             Problem::new(StatusCode::GATEWAY_TIMEOUT, "outcome-unknown", text)
+        }
+        CollectionError::NotPrimary { primary } => {
+            call_problem(CallError::NotPrimary { primary }, &[])
         }
     }
 }

@@ -18,6 +18,7 @@ mod deferred;
 mod grpc;
 mod headers;
 mod ingress_body;
+mod local_reads;
 mod mcp;
 mod openapi;
 mod public_events;
@@ -32,7 +33,7 @@ mod view_queries;
 use std::{future::Future, net::IpAddr, sync::Arc};
 
 use futures::future::BoxFuture;
-use http::{Method, Request, Response};
+use http::{Method, Request, Response, uri::PathAndQuery};
 use hyper::body::Incoming;
 use stead_api::Service;
 use tokio::sync::{Semaphore, watch};
@@ -180,6 +181,8 @@ impl Handler for Ingress {
         }
         let path = request.uri().path();
         let has_trailing_slash = has_trailing_slash(path);
+        // A copy, so that the connection's read buffer can be used again.
+        let target = request.uri().path_and_query().map_or(path, PathAndQuery::as_str).to_owned();
         let response = if let Some(path) = view_queries::query_path(path) {
             view_queries::run(&self, &request, path)
                 .await
@@ -207,6 +210,7 @@ impl Handler for Ingress {
             Err(problem) => {
                 let problem =
                     if has_trailing_slash { problem.noting_trailing_slash() } else { problem };
+                let problem = problem.redirecting_to_primary(&target);
                 let status = problem.status();
                 if status.is_server_error() {
                     tracing::debug!(%status, "a request failed");

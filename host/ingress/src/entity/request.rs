@@ -11,12 +11,12 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, header::ALLOW};
 use http_body_util::Full;
 use hyper::body::Body;
-use stead_api::{CallError, CommandReply};
+use stead_api::{CallError, CommandReply, Freshness, LocalReply};
 use stead_model::{Address, Attempt, Command, EntityType, Origin, Query, RequestId, TimestampMs};
 use stead_telemetry::{RequestSpan, trace_state};
 
 use super::{
-    Ingress, access, argument, deferred, headers,
+    Ingress, access, argument, deferred, headers, local_reads,
     reply::reply_response,
     target::{self, Target},
     type_entry::{OperationEntry, OperationKind},
@@ -98,9 +98,9 @@ async fn call_entity(
     if !body.is_end_stream() {
         headers::check_content(&head.headers, &operation.name, &operation.request_type)?;
     }
-    let caller_key = match operation.kind {
-        OperationKind::Command => headers::request_id(&head.headers)?,
-        OperationKind::Query => None,
+    let (caller_key, freshness) = match operation.kind {
+        OperationKind::Command => (headers::request_id(&head.headers)?, None),
+        OperationKind::Query => (None, local_reads::freshness(&head.headers)?),
     };
     let mut trace = headers::trace(&head.headers);
     let has_traceparent = trace.is_some();
@@ -149,13 +149,21 @@ async fn call_entity(
         }
         OperationKind::Query => {
             let query = Query { address, name, body, principal };
-            call_query(ingress, table, operation, query, deadline).await
+            match freshness {
+                None => call_query(ingress, table, operation, query, deadline).await,
+                Some(freshness) => {
+                    call_local_query(ingress, table, operation, query, freshness, deadline).await
+                }
+            }
         }
     };
     if let Some(span) = span {
         span.end(result.as_ref().map_or_else(Problem::status, Response::status));
     }
-    add_leader(ingress, &entity, &mut result);
+    // The caller of a local read should stay with this node.
+    if freshness.is_none() {
+        add_leader(ingress, &entity, &mut result);
+    }
     result
 }
 
@@ -236,6 +244,29 @@ async fn call_query(
     match response.unwrap_or(Err(CallError::DeadlinePassed)) {
         Ok(reply) => Ok(reply_response(reply, operation.reply_type.clone())),
         Err(error) => Err(service_errors::call_problem(error, &table.type_names)),
+    }
+}
+
+async fn call_local_query(
+    ingress: &Ingress,
+    table: &TypeTable,
+    operation: &OperationEntry,
+    query: Query,
+    freshness: Freshness,
+    deadline: Instant,
+) -> Result<Response<Full<Bytes>>, Problem> {
+    let problem = |error| service_errors::call_problem(error, &table.type_names);
+    let call = ingress.service.local_query(query, freshness, deadline);
+    let response = until_overdue(deadline, call).await.unwrap_or(Err(CallError::DeadlinePassed));
+    let LocalReply { result, staleness } = response.map_err(problem)?;
+    let (name, staleness) = (local_reads::STALENESS_MS, local_reads::staleness_value(staleness));
+    match result {
+        Ok(reply) => {
+            let mut response = reply_response(reply, operation.reply_type.clone());
+            response.headers_mut().insert(name, staleness);
+            Ok(response)
+        }
+        Err(rejection) => Err(problem(CallError::Rejected(rejection)).with_header(name, staleness)),
     }
 }
 

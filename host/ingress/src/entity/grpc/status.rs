@@ -4,7 +4,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use http::{HeaderMap, HeaderName, HeaderValue, header::CONTENT_TYPE};
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 
-use crate::problem::Problem;
+use crate::problem::{PRIMARY, Problem};
 
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
@@ -57,6 +57,8 @@ pub fn code(problem: &Problem) -> Code {
         408 | 504 => Code::DeadlineExceeded,
         413 | 429 | 507 => Code::ResourceExhausted,
         501 => Code::Unimplemented,
+        // Clients repeat an unavailable call at the same address.
+        503 if problem.has_header(&PRIMARY) => Code::FailedPrecondition,
         503 => Code::Unavailable,
         500.. => Code::Internal,
         _ => Code::FailedPrecondition,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use stead_api::{CallError, CallService, CommandReply, DeferredCommand};
+use stead_api::{CallError, CallService, CommandReply, DeferredCommand, Freshness, LocalReply};
 use stead_model::{Address, Command, Query, Rejection, RequestId};
 
 use super::FakeService;
@@ -32,6 +32,27 @@ impl CallService for FakeService {
             self.0.queries.lock().unwrap().push(query.clone());
             let handle = Arc::clone(&self.0.on_query.read().unwrap());
             handle(query).await
+        })
+    }
+
+    /// Like a query, but an empty reply is replaced by the requirements. The staleness is half of the bound.
+    fn local_query(
+        &self,
+        query: Query,
+        freshness: Freshness,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<LocalReply, CallError>> {
+        Box::pin(async move {
+            let Freshness { staleness_max, sequence_min, is_after_deletion } = freshness;
+            let result = match self.query(query, deadline).await {
+                Ok(reply) if reply.is_empty() => {
+                    Ok(format!("[{sequence_min},{is_after_deletion}]").into_bytes())
+                }
+                Ok(reply) => Ok(reply),
+                Err(CallError::Rejected(rejection)) => Err(rejection),
+                Err(error) => return Err(error),
+            };
+            Ok(LocalReply { result, staleness: staleness_max.map(|bound| bound / 2) })
         })
     }
 
