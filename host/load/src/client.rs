@@ -143,6 +143,7 @@ mod tests {
                 method: "POST",
                 body: None,
                 content_type: "application/json".into(),
+                header: None,
             },
             clients: 1,
             rate: None,

@@ -15,6 +15,8 @@ pub struct Operation {
     pub body: Option<Template>,
     /// The content type of the body.
     pub content_type: String,
+    /// A further header, with its name and value.
+    pub header: Option<(&'static str, String)>,
 }
 
 /// The server.
@@ -77,6 +79,9 @@ impl Operation {
             "{} {before}{entity}{after} HTTP/1.1\r\nhost: {authority}\r\n",
             self.method
         );
+        if let Some((name, value)) = &self.header {
+            let _ = write!(output, "{name}: {value}\r\n");
+        }
         match &self.body {
             Some(template) => {
                 body.clear();
@@ -105,6 +110,7 @@ mod tests {
             method,
             body: body.map(Template::new),
             content_type: "application/json".into(),
+            header: None,
         };
         let (mut request, mut body) = (b"an earlier request".to_vec(), Vec::new());
         operation.write(&mut request, &mut body, &"a:1", 3, 9);

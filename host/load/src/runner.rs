@@ -249,6 +249,7 @@ mod tests {
                 method: "POST",
                 body: Some(Template::new("{\"n\":{{number}}}")),
                 content_type: "application/json".into(),
+                header: None,
             },
             clients: 8,
             rate: None,

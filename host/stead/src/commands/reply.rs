@@ -11,6 +11,9 @@ use stead_terminal::{CliError, ExactJson, Screen};
 /// The request header with the caller's deadline in milliseconds.
 pub const DEADLINE_MS: HeaderName = HeaderName::from_static("stead-deadline-ms");
 
+/// The response header of a local read.
+const STALENESS_MS: &str = "stead-staleness-ms";
+
 /// Prints a reply. For people, the reply goes to standard output and its metadata to standard
 /// error. With `--json`, both are in one document.
 pub fn print_reply(screen: &Screen, response: &Response) -> Result<(), CliError> {
@@ -28,6 +31,11 @@ pub fn print_reply(screen: &Screen, response: &Response) -> Result<(), CliError>
     }
     if let Some(id) = response.header("stead-request-id") {
         metadata.push(format!("request id {id}"));
+    }
+    match response.header(STALENESS_MS) {
+        None => {}
+        Some("unknown") => metadata.push("the age of the state is unknown".into()),
+        Some(ms) => metadata.push(format!("the state is at most {ms} ms old")),
     }
     if is_replayed(response) {
         metadata.push("recorded reply of an earlier attempt".into());
@@ -63,6 +71,10 @@ fn to_json(response: &Response) -> ExactJson {
     }
     if let Some(id) = response.header("stead-request-id") {
         document.insert("request-id".into(), json!(id).into());
+    }
+    if let Some(ms) = response.header(STALENESS_MS) {
+        // `null` if it is unknown.
+        document.insert("staleness-ms".into(), json!(ms.parse::<u64>().ok()).into());
     }
     ExactJson::Object(document)
 }

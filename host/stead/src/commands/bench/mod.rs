@@ -23,6 +23,7 @@ use self::{
     node_usage::{CounterSample, NodeUsage},
     report::{BenchReport, EntityReport, describe_failures},
 };
+use super::query::{MAX_STALENESS_MS, MaxStaleness};
 use crate::client_flags::{ClientFlags, Session};
 
 /// Measure throughput and latency of an entity type.
@@ -41,6 +42,9 @@ pub struct Args {
     /// Query to send
     #[arg(long, value_name = "NAME")]
     query: Option<String>,
+    /// Let a replica in the node's region answer the query, with a state of at most this age, or `any`
+    #[arg(long, value_name = "DURATION", requires = "query", conflicts_with = "command")]
+    max_staleness: Option<MaxStaleness>,
     /// Argument to send; {{number}}, {{random}} and {{entity}} are replaced in each request
     #[arg(long, value_name = "JSON")]
     body: Option<String>,
@@ -124,6 +128,7 @@ fn measure_echo(args: &Args, screen: &Screen) -> Result<LoadReport, CliError> {
         method: "POST",
         body: Some(Template::new(args.body.as_deref().unwrap_or("{}"))),
         content_type: "application/json".into(),
+        header: None,
     };
     let address = server.address();
     let target = Target { address, authority: address.to_string() };
@@ -151,10 +156,13 @@ fn measure_entities(
         }
     };
     let operation = operation_on(args, url, name, method, operation, args.body.as_deref());
+    let header = args.max_staleness.map(|bound| (MAX_STALENESS_MS, bound.to_string()));
+    let operation = Operation { header, ..operation };
     let mut samples = Vec::new();
     let take_sample = || samples.push(CounterSample::take(&session.admin));
     // A URL with a path leads to a proxy, and the nodes don't know that path.
-    let use_leaders = !args.single_address && url.prefix().is_empty();
+    let use_leaders =
+        !args.single_address && url.prefix().is_empty() && args.max_staleness.is_none();
     let plan = Plan { use_leaders, ..plan(args, target, operation) };
     let load = measure(plan, name.as_str(), &session.screen, take_sample)?;
     if load.succeeded == 0 {
@@ -206,6 +214,7 @@ fn operation_on(
         method,
         body: body.map(Template::new),
         content_type: "application/json".into(),
+        header: None,
     }
 }
 
