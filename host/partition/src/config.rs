@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stead_model::{PartitionCount, PartitionId, RequestLimits};
+use stead_model::{PartitionCount, PartitionId, RequestLimits, RoundTrip};
 
 use crate::OutboxLimits;
 
@@ -26,8 +26,11 @@ pub struct EngineConfig {
     pub batch_items_max: usize,
     /// The size at which a batch takes no more outcomes, in bytes. The last one may exceed it.
     pub batch_bytes_max: usize,
-    /// The most batches that are appended and not yet committed.
+    /// The most batches that are appended and not yet committed, apart from paced batches.
     pub in_flight_max: usize,
+    /// The longest round trip between two nodes. The longer it is, the more batches, leadership
+    /// confirmations and messages are in flight.
+    pub round_trip: RoundTrip,
     /// The most entities in memory.
     pub active_max: usize,
     /// The partition's share of the node's memory for instances, in bytes. The partition may use
@@ -109,6 +112,12 @@ impl EngineConfig {
     pub(crate) fn has_bug(&self, bug: PlantedBug) -> bool {
         cfg!(any(test, feature = "simulation")) && self.planted_bug == Some(bug)
     }
+
+    /// How many times more messages are in flight than in one room: once more for each 25 ms of the
+    /// round trip. The factor is small, because all of these messages may be for one mailbox.
+    pub(crate) fn message_window_factor(&self) -> usize {
+        usize::try_from(1 + self.round_trip.0.as_millis() / 25).unwrap_or(usize::MAX).min(4)
+    }
 }
 
 impl Default for EngineConfig {
@@ -122,6 +131,7 @@ impl Default for EngineConfig {
             batch_items_max: 512,
             batch_bytes_max: 4 << 20,
             in_flight_max: 2,
+            round_trip: RoundTrip::default(),
             active_max: 32_768,
             memory_bytes_max: 256 << 20,
             idle_ms_max: 10 * 60 * 1_000,

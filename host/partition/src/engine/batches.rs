@@ -12,7 +12,10 @@ use std::collections::{HashMap, VecDeque};
 
 use stead_model::{Address, Item, Rejection, RequestDigest, RequestId, SequenceNumber};
 
-use crate::{BatchNumber, Response};
+use crate::{
+    BatchNumber, Response,
+    read_index::{EarlyRead, EarlyReads, ReadNumber},
+};
 
 /// A reply in a batch that is not applied yet.
 #[derive(Debug, Clone)]
@@ -25,13 +28,20 @@ pub struct RecentReply {
 
 struct Batch<C> {
     number: BatchNumber,
+    bytes: usize,
     responses: Vec<(C, Response)>,
+    early_reads: Vec<EarlyRead<C>>,
     requests: Vec<(Address, RequestId)>,
 }
 
 impl<C> Batch<C> {
     fn new(number: BatchNumber) -> Self {
-        Self { number, responses: Vec::new(), requests: Vec::new() }
+        let (responses, early_reads, requests) = Default::default();
+        Self { number, bytes: 0, responses, early_reads, requests }
+    }
+
+    fn holds_responses(&self) -> bool {
+        !self.responses.is_empty() || !self.early_reads.is_empty()
     }
 }
 
@@ -39,13 +49,13 @@ impl<C> Batch<C> {
 pub struct Batches<C> {
     open: Batch<C>,
     items: Vec<Item>,
-    bytes: usize,
     /// Appended, not committed; oldest first.
     in_flight: VecDeque<Batch<C>>,
     /// Committed, not applied; oldest first.
     unapplied: VecDeque<Batch<C>>,
     /// The number of responses that wait, in all batches.
     held_responses: usize,
+    early_reads: EarlyReads<C>,
     committed: BatchNumber,
     applied: BatchNumber,
     recent: HashMap<(Address, RequestId), RecentReply>,
@@ -59,10 +69,10 @@ impl<C> Default for Batches<C> {
         Self {
             open: Batch::new(BatchNumber(1)),
             items: Vec::new(),
-            bytes: 0,
             in_flight: VecDeque::new(),
             unapplied: VecDeque::new(),
             held_responses: 0,
+            early_reads: EarlyReads { last: ReadNumber::default(), committed: Vec::new() },
             committed: BatchNumber(0),
             applied: BatchNumber(0),
             recent: HashMap::new(),
@@ -82,11 +92,15 @@ impl<C> Batches<C> {
     }
 
     pub fn open_bytes(&self) -> usize {
-        self.bytes
+        self.open.bytes
     }
 
     pub fn in_flight(&self) -> usize {
         self.in_flight.len()
+    }
+
+    pub fn in_flight_bytes(&self) -> usize {
+        self.in_flight.iter().map(|batch| batch.bytes).sum()
     }
 
     /// The number of responses that wait for a commit.
@@ -104,13 +118,13 @@ impl<C> Batches<C> {
 
     /// Whether no batch is open or in flight.
     pub fn is_settled(&self) -> bool {
-        self.items.is_empty() && self.in_flight.is_empty() && self.open.responses.is_empty()
+        self.items.is_empty() && self.in_flight.is_empty() && !self.open.holds_responses()
     }
 
     /// Adds an item to the open batch.
     pub fn push(&mut self, item: Item, bytes: usize) {
         self.items.push(item);
-        self.bytes += bytes;
+        self.open.bytes += bytes;
     }
 
     /// Remembers a reply of the open batch for retries.
@@ -166,21 +180,37 @@ impl<C> Batches<C> {
 
     /// Holds a response until an uncommitted batch is committed.
     pub fn hold(&mut self, batch: BatchNumber, caller: C, response: Response) {
-        let holder = if batch == self.open.number {
-            &mut self.open
-        } else {
-            let found = self.in_flight.iter_mut().find(|in_flight| in_flight.number == batch);
-            found.expect("an uncommitted batch is open or in flight")
-        };
-        holder.responses.push((caller, response));
+        self.uncommitted(batch).responses.push((caller, response));
         self.held_responses += 1;
+    }
+
+    /// Like [`Self::hold`], for a response whose read index is obtained meanwhile.
+    pub fn hold_early_read(&mut self, batch: BatchNumber, caller: C, response: Response) {
+        let number = self.early_reads.last.next();
+        self.early_reads.last = number;
+        self.uncommitted(batch).early_reads.push(EarlyRead { number, caller, response });
+        self.held_responses += 1;
+    }
+
+    /// Returns the early reads that were committed since the last call.
+    pub fn take_early_reads(&mut self) -> EarlyReads<C> {
+        let committed = std::mem::take(&mut self.early_reads.committed);
+        EarlyReads { last: self.early_reads.last, committed }
+    }
+
+    fn uncommitted(&mut self, batch: BatchNumber) -> &mut Batch<C> {
+        if batch == self.open.number {
+            return &mut self.open;
+        }
+        let found = self.in_flight.iter_mut().find(|in_flight| in_flight.number == batch);
+        found.expect("an uncommitted batch is open or in flight")
     }
 
     /// Closes the open batch and returns its items, to be appended. `None` if it is empty, unless
     /// `closes_empty`.
     pub fn close(&mut self, closes_empty: bool) -> Option<(BatchNumber, Vec<Item>)> {
         if self.items.is_empty() {
-            assert!(self.open.responses.is_empty(), "responses wait for an empty batch");
+            assert!(!self.open.holds_responses(), "responses wait for an empty batch");
             if !closes_empty {
                 return None;
             }
@@ -188,7 +218,6 @@ impl<C> Batches<C> {
         let number = self.open.number;
         let next = Batch::new(BatchNumber(number.0 + 1));
         self.in_flight.push_back(std::mem::replace(&mut self.open, next));
-        self.bytes = 0;
         Some((number, std::mem::take(&mut self.items)))
     }
 
@@ -203,6 +232,8 @@ impl<C> Batches<C> {
             } else {
                 responses.append(&mut batch.responses);
             }
+            self.held_responses -= batch.early_reads.len();
+            self.early_reads.committed.append(&mut batch.early_reads);
             self.unapplied.push_back(batch);
         }
         self.committed = self.committed.max(through);
@@ -238,7 +269,6 @@ impl<C> Batches<C> {
         let open = std::mem::replace(&mut self.open, next);
         self.forget(open, &mut responses);
         self.items.clear();
-        self.bytes = 0;
         self.retain_timer_changes(|batch| batch < from);
         self.held_responses -= responses.len();
         let last = self.in_flight.back().map_or(self.committed, |batch| batch.number);
@@ -257,5 +287,6 @@ impl<C> Batches<C> {
             self.recent.remove(&request);
         }
         responses.extend(batch.responses);
+        responses.extend(batch.early_reads.into_iter().map(|read| (read.caller, read.response)));
     }
 }
