@@ -29,7 +29,9 @@ pub(crate) async fn campaign(replica: &Replica, state: &ReplicaState) {
     let last = replica.log.state().last.into();
     let request = || Request::PreVote { last };
     let agrees = |response: &Response| matches!(response, Response::PreVote(true));
-    if !quorum_agrees(replica, state, request, PRE_VOTE_TIMEOUT, agrees).await {
+    // One round trip for the messages, one for a voter's delay, and one for jitter.
+    let timeout = replica.context.round_trip().extend(PRE_VOTE_TIMEOUT, 3);
+    if !quorum_agrees(replica, state, request, timeout, agrees).await {
         return;
     }
     // Another replica may have started or won an election meanwhile.
@@ -59,7 +61,7 @@ pub(crate) enum PreVote {
 
 /// Decides on a pre-vote for a candidate whose log ends at `last`.
 pub(crate) async fn decide_pre_vote(replica: &Replica, last: EntryId) -> PreVote {
-    let deadline = Instant::now() + REJECTION_DELAY;
+    let deadline = Instant::now() + replica.context.round_trip().extend(REJECTION_DELAY, 1);
     loop {
         let now = Instant::now();
         let state = replica.state();

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use stead_model::{Backoff, NodeId, PartitionId, Term};
+use stead_model::{Backoff, NodeId, PartitionId, RoundTrip, Term};
 use tokio::time::Instant;
 
 use crate::{liveness::Liveness, replica_state::ReplicaState};
@@ -49,6 +49,7 @@ impl ElectionTimer {
         &mut self,
         state: &ReplicaState,
         liveness: &Liveness,
+        round_trip: RoundTrip,
         now: Instant,
     ) -> bool {
         // Evaluated on learners too, because a suspicion expires unless it is refreshed. A new
@@ -59,12 +60,14 @@ impl ElectionTimer {
             self.reset();
             return false;
         }
-        let turn_delay = CANDIDATE_DELAY * rank(state, liveness);
+        // The vote request of the previous replica arrives half a round trip after its pre-votes.
+        let turn_delay = round_trip.extend(CANDIDATE_DELAY, 1) * rank(state, liveness);
+        let vote_timeout = round_trip.extend(VOTE_TIMEOUT, 2);
         // If this replica is a candidate before its timer is armed, `TimeoutNow` has started the election,
         // or the replica has restarted during one.
         let is_in_election = !state.is_elected && state.voted_for == state.node;
-        let first_delay = if is_in_election { VOTE_TIMEOUT } else { turn_delay };
-        let waits_for_candidate = self.waits_for_candidate(state, now);
+        let first_delay = if is_in_election { vote_timeout } else { turn_delay };
+        let waits_for_candidate = self.waits_for_candidate(state, vote_timeout, now);
         if now < *self.due.get_or_insert(now + first_delay) || waits_for_candidate {
             return false;
         }
@@ -73,12 +76,18 @@ impl ElectionTimer {
         // Jitter keeps candidates from colliding again and again.
         let jitter = mix(state.node.get() as u64 ^ u64::from(self.elections));
         let jitter = Duration::from_millis(jitter % retry_delay.as_millis() as u64);
-        self.due = Some(now + retry_delay + turn_delay + jitter);
+        // Pre-votes and votes take a round trip each.
+        self.due = Some(now + round_trip.extend(retry_delay, 2) + turn_delay + jitter);
         true
     }
 
     /// Whether another candidate has this replica's vote, and may still win.
-    fn waits_for_candidate(&mut self, state: &ReplicaState, now: Instant) -> bool {
+    fn waits_for_candidate(
+        &mut self,
+        state: &ReplicaState,
+        timeout: Duration,
+        now: Instant,
+    ) -> bool {
         if state.is_elected || state.voted_for == state.node {
             return false;
         }
@@ -86,7 +95,7 @@ impl ElectionTimer {
             Some((term, since)) if term == state.term => since,
             _ => self.vote.insert((state.term, now)).1,
         };
-        now < since + VOTE_TIMEOUT
+        now < since + timeout
     }
 }
 
@@ -118,6 +127,8 @@ mod tests {
     use super::*;
     use crate::replica_state::tests::follower;
 
+    const ROOM: RoundTrip = RoundTrip(Duration::ZERO);
+
     /// A node on which node 1 counts as unreachable.
     fn without_node_1() -> Liveness {
         let liveness = Liveness::default();
@@ -133,10 +144,10 @@ mod tests {
         let state = follower(1, 2, &[1, 2, 3], 1);
         let mut timer = ElectionTimer::default();
         timer.expire(now);
-        assert!(!timer.is_due(&state, &liveness, now));
+        assert!(!timer.is_due(&state, &liveness, ROOM, now));
         let later = now + Duration::from_secs(3_600);
         liveness.record_heartbeat(NodeId(1), heartbeat(), later);
-        assert!(!timer.is_due(&state, &liveness, later));
+        assert!(!timer.is_due(&state, &liveness, ROOM, later));
     }
 
     #[test]
@@ -145,19 +156,20 @@ mod tests {
         let mut first_of = BTreeMap::from([(2, 0), (3, 0)]);
         for partition in 0..64 {
             let state = |node| follower(partition, node, &[1, 2, 3], 1);
-            let is_first = |node| ElectionTimer::default().is_due(&state(node), &liveness, now);
+            let is_first =
+                |node| ElectionTimer::default().is_due(&state(node), &liveness, ROOM, now);
             let (first, second) = if is_first(2) { (2, 3) } else { (3, 2) };
             assert!(is_first(first) && !is_first(second), "partition {partition}");
             first_of.entry(first).and_modify(|count| *count += 1);
 
             let mut timer = ElectionTimer::default();
-            assert!(!timer.is_due(&state(second), &liveness, now));
-            assert!(timer.is_due(&state(second), &liveness, now + CANDIDATE_DELAY));
+            assert!(!timer.is_due(&state(second), &liveness, ROOM, now));
+            assert!(timer.is_due(&state(second), &liveness, ROOM, now + CANDIDATE_DELAY));
 
             let mut expired = ElectionTimer::default();
             expired.expire(now);
-            assert!(expired.is_due(&state(second), &liveness, now));
-            assert!(!expired.is_due(&state(second), &liveness, now));
+            assert!(expired.is_due(&state(second), &liveness, ROOM, now));
+            assert!(!expired.is_due(&state(second), &liveness, ROOM, now));
         }
         assert!(first_of.values().all(|count| *count > 20), "unequal shares: {first_of:?}");
     }
@@ -168,7 +180,7 @@ mod tests {
         let voted = ReplicaState { is_elected: false, ..follower(0, 2, &[1, 2, 3], 3) };
         let mut timer = ElectionTimer::default();
         let due = |timer: &mut ElectionTimer, ms| {
-            timer.is_due(&voted, &liveness, start + Duration::from_millis(ms))
+            timer.is_due(&voted, &liveness, ROOM, start + Duration::from_millis(ms))
         };
         assert!(!due(&mut timer, 0));
         assert!(!due(&mut timer, 199));
@@ -182,7 +194,8 @@ mod tests {
         let (liveness, start) = (Liveness::default(), Instant::now());
         let candidate = ReplicaState { is_elected: false, ..follower(0, 2, &[1, 2, 3], 2) };
         let mut timer = ElectionTimer::default();
-        let mut due = |ms| timer.is_due(&candidate, &liveness, start + Duration::from_millis(ms));
+        let mut due =
+            |ms| timer.is_due(&candidate, &liveness, ROOM, start + Duration::from_millis(ms));
         assert!(candidate.is_leaderless(&liveness, start));
         assert!(!due(0));
         assert!(!due(199));
@@ -193,7 +206,7 @@ mod tests {
     fn nonvoter_never_starts_an_election() {
         let mut timer = ElectionTimer::default();
         let state = follower(0, 9, &[1, 2, 3], 1);
-        assert!(!timer.is_due(&state, &without_node_1(), Instant::now()));
+        assert!(!timer.is_due(&state, &without_node_1(), ROOM, Instant::now()));
     }
 
     /// A leader made a learner a voter, and went down before the learner had heard of it. After its
@@ -206,7 +219,7 @@ mod tests {
         let mut timer = ElectionTimer::default();
         let mut now = start;
         while now < start + Duration::from_secs(3) {
-            assert!(!timer.is_due(&state, &liveness, now));
+            assert!(!timer.is_due(&state, &liveness, ROOM, now));
             now += Duration::from_millis(40);
         }
         assert!(state.is_leaderless(&liveness, now));
@@ -218,7 +231,23 @@ mod tests {
         let state = follower(0, 2, &[1, 2], 1);
         let mut timer = ElectionTimer::default();
         let times = (0..10_000).map(|ms| start + Duration::from_millis(ms));
-        let elections = times.filter(|now| timer.is_due(&state, &liveness, *now)).count();
+        let elections = times.filter(|now| timer.is_due(&state, &liveness, ROOM, *now)).count();
         assert!((8..20).contains(&elections), "{elections} elections in ten seconds");
+    }
+
+    #[test]
+    fn elections_between_regions_are_not_interrupted() {
+        let (liveness, start) = (without_node_1(), Instant::now());
+        let round_trip = RoundTrip(Duration::from_millis(300));
+        let elections = |state: &ReplicaState, until_ms| {
+            let mut timer = ElectionTimer::default();
+            let times = (0..until_ms).map(|ms| start + Duration::from_millis(ms));
+            times.filter(|now| timer.is_due(state, &liveness, round_trip, *now)).count()
+        };
+        let candidates = [2, 3].map(|node| follower(0, node, &[1, 2, 3], 1));
+        assert_eq!(candidates.iter().map(|state| elections(state, 300)).sum::<usize>(), 1);
+        assert_eq!(candidates.map(|state| elections(&state, 600)), [1, 1]);
+        let voted = ReplicaState { is_elected: false, ..follower(0, 2, &[1, 2, 3], 3) };
+        assert_eq!((elections(&voted, 600), elections(&voted, 900)), (0, 1));
     }
 }

@@ -47,7 +47,8 @@ pub(crate) async fn check_group(
         return false;
     }
     let state = replica.state();
-    let is_election_due = timers.election.is_due(&state, &context.liveness, now);
+    let round_trip = context.round_trip();
+    let is_election_due = timers.election.is_due(&state, &context.liveness, round_trip, now);
     if !context.may_campaign(partition) {
         timers.election.reset();
     } else if is_election_due {
@@ -59,10 +60,10 @@ pub(crate) async fn check_group(
         context.health.set_quorum(partition, true);
         timers.joint_change.reset();
         timers.next_give_up = None;
-        return timers.election.is_armed();
+        return timers.election.is_armed() || context.liveness.is_disputed(state.voted_for);
     }
     if !replica.may_lead() && timers.next_give_up.is_none_or(|next| next <= now) {
-        timers.next_give_up = Some(now + GIVE_UP_INTERVAL);
+        timers.next_give_up = Some(now + round_trip.extend(GIVE_UP_INTERVAL, 8));
         let replica = Arc::clone(replica);
         tokio::spawn(async move { leadership_transfer::give_up(&replica).await });
     }
@@ -72,7 +73,8 @@ pub(crate) async fn check_group(
         // Only a successful append shows that a follower is healthy again.
         timers.commit_broadcast.restart();
     }
-    if timers.joint_change.is_due(state.membership.get_joint_config().len() > 1, now) {
+    let is_joint = state.membership.get_joint_config().len() > 1;
+    if timers.joint_change.is_due(is_joint, round_trip, now) {
         complete_joint_change(replica, &state);
     }
     let committed = replica.log.state().committed;

@@ -2,13 +2,14 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use stead_model::PartitionId;
+use stead_model::{NodeId, PartitionId};
+use tokio::time::Instant;
 
 use crate::{
     messages::{self, Message},
     node_context::NodeContext,
     planted_bug::PlantedBug,
-    raft_transport::RaftChannel,
+    raft_transport::{RaftChannel, RaftTransportError},
     replica::Replica,
 };
 
@@ -16,7 +17,7 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends a heartbeat to every live node, and to every member of any group.
 pub(crate) fn send_heartbeats(
-    context: &NodeContext,
+    context: &Arc<NodeContext>,
     replicas: &BTreeMap<PartitionId, Arc<Replica>>,
 ) {
     let Some(transport) = &context.transport else { return };
@@ -36,9 +37,29 @@ pub(crate) fn send_heartbeats(
     }
     nodes.remove(&context.node);
     let message = messages::encode(&Message::Heartbeat(leads));
+    let timeout = context.round_trip().extend(HEARTBEAT_TIMEOUT, 2);
+    context.liveness.expire_responses(Instant::now());
     for node in nodes {
-        let sent = transport.call(node, RaftChannel::Control, message.clone(), HEARTBEAT_TIMEOUT);
+        let sent = transport.call(node, RaftChannel::Control, message.clone(), timeout);
+        let context = Arc::clone(context);
         // A lost heartbeat is not repeated: the next one follows soon.
-        tokio::spawn(async move { drop(sent.await) });
+        tokio::spawn(async move { record_response(&context, node, &sent.await) });
+    }
+}
+
+/// Between regions, a node that responds counts as reachable, whatever gossip says. In one room a wrong
+/// hint is rare, and a failover must not wait for a response to expire.
+fn record_response(
+    context: &NodeContext,
+    node: NodeId,
+    response: &Result<Vec<u8>, RaftTransportError>,
+) {
+    if context.round_trip().0.is_zero() {
+        return;
+    }
+    match response {
+        Ok(_) => context.liveness.record_response(node, Instant::now()),
+        Err(RaftTransportError::Unreachable { .. }) => context.liveness.forget_response(node),
+        Err(RaftTransportError::ResponseLost { .. }) => {}
     }
 }

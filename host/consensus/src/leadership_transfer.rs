@@ -42,8 +42,11 @@ pub(crate) async fn transfer(replica: &Replica, to: NodeId) -> bool {
     if !can_transfer {
         return false;
     }
-    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
-    while lag(replica, to).is_none_or(|lag| lag > LAG_MAX) {
+    let round_trip = replica.context.round_trip();
+    let deadline = Instant::now() + round_trip.extend(CATCH_UP_TIMEOUT, 4);
+    // Under load, the entries of a whole round trip are always on their way.
+    let lag_max = u128::from(LAG_MAX) + round_trip.0.as_millis() / 2;
+    while lag(replica, to).is_none_or(|lag| u128::from(lag) > lag_max) {
         if Instant::now() >= deadline {
             return false;
         }
@@ -52,7 +55,8 @@ pub(crate) async fn transfer(replica: &Replica, to: NodeId) -> bool {
     if !replica.held_proposals.start() {
         return false;
     }
-    let _ = tokio::time::timeout(HOLD_TIMEOUT, request_election(replica, &state, to)).await;
+    let timeout = round_trip.extend(HOLD_TIMEOUT, 4);
+    let _ = tokio::time::timeout(timeout, request_election(replica, &state, to)).await;
     true
 }
 
@@ -89,6 +93,8 @@ async fn request_election(replica: &Replica, state: &ReplicaState, to: NodeId) {
         let now = replica.state();
         now.is_leader() && now.term == state.term
     };
+    let round_trip = replica.context.round_trip();
+    let timeout = round_trip.extend(TIMEOUT_NOW_TIMEOUT, 2);
     while still_leads() {
         // Read from openraft, whose log includes proposals that the journal doesn't have yet. The
         // target checks whether it has all of the log, because the leader's match index is not
@@ -98,10 +104,10 @@ async fn request_election(replica: &Replica, state: &ReplicaState, to: NodeId) {
         let last = last.as_ref().map_or_else(EntryId::default, entry_id);
         let request = Request::TimeoutNow { term: state.term.get(), last: last.into() };
         let client = replica.clients.to(to);
-        match client.call(RaftChannel::Control, request, TIMEOUT_NOW_TIMEOUT).await {
+        match client.call(RaftChannel::Control, request, timeout).await {
             Ok(Response::TransferElection(TransferElection::Refused)) => return,
             Ok(Response::TransferElection(TransferElection::Started)) => {
-                let deadline = Instant::now() + ELECTION_TIMEOUT;
+                let deadline = Instant::now() + round_trip.extend(ELECTION_TIMEOUT, 1);
                 while still_leads() && Instant::now() < deadline {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
@@ -121,6 +127,12 @@ pub(crate) async fn handle_timeout_now(
     term: u64,
     last: EntryId,
 ) -> TransferElection {
+    // The last entries travel on another connection. A short wait for them saves a round trip.
+    let round_trip = replica.context.round_trip();
+    let deadline = Instant::now() + round_trip.0 / 4;
+    while replica.log.state().last < last && Instant::now() < deadline {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
     if !replica.context.may_campaign(replica.partition()) {
         return TransferElection::Refused;
     }

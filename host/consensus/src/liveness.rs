@@ -6,12 +6,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use stead_model::{NodeId, PartitionId, Term};
+use stead_model::{NodeId, PartitionId, Region, Term};
 use tokio::{sync::watch, time::Instant};
 
 /// How often a node sends its heartbeats.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a leader's heartbeats may omit a group, or be missing, before the leader counts as lost.
+/// It doesn't depend on the round trip: distance delays all heartbeats alike.
 const SUSPICION_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long a heartbeat is valid. The consensus thread sends heartbeats. If they are missing, that
 /// thread is stuck, although the node's transport may still answer.
@@ -28,9 +29,24 @@ pub(crate) struct Liveness {
 struct State {
     alive: BTreeSet<NodeId>,
     unreachable: BTreeSet<NodeId>,
+    /// When nodes last responded to a heartbeat, if that was recently.
+    responses: BTreeMap<NodeId, Instant>,
+    regions: BTreeMap<NodeId, Region>,
     /// The last heartbeat of each node.
     heartbeats: BTreeMap<NodeId, Heartbeat>,
     suspicions: BTreeMap<(NodeId, PartitionId), Suspicion>,
+}
+
+impl State {
+    /// A report is overruled while the node responds. A region that returns after a partition spreads
+    /// the news that all other nodes are down.
+    fn is_unreachable(&self, node: NodeId) -> bool {
+        self.unreachable.contains(&node) && !self.responses.contains_key(&node)
+    }
+
+    fn expire_responses(&mut self, now: Instant) {
+        self.responses.retain(|_, at| now.saturating_duration_since(*at) < HEARTBEAT_VALIDITY);
+    }
 }
 
 /// A received heartbeat.
@@ -63,9 +79,42 @@ impl Liveness {
         self.state.lock().alive.clone()
     }
 
-    /// Whether a node was reported unreachable. False for a node without any report.
+    /// Whether a node was reported unreachable, and has not responded recently. False for a node without
+    /// any report.
     pub(crate) fn is_unreachable(&self, node: NodeId) -> bool {
-        self.state.lock().unreachable.contains(&node)
+        self.state.lock().is_unreachable(node)
+    }
+
+    /// Whether a node was reported unreachable, but has responded recently.
+    pub(crate) fn is_disputed(&self, node: NodeId) -> bool {
+        let state = self.state.lock();
+        state.unreachable.contains(&node) && state.responses.contains_key(&node)
+    }
+
+    /// Records that a node has responded to a heartbeat.
+    pub(crate) fn record_response(&self, node: NodeId, now: Instant) {
+        self.state.lock().responses.insert(node, now);
+    }
+
+    pub(crate) fn forget_response(&self, node: NodeId) {
+        self.state.lock().responses.remove(&node);
+    }
+
+    pub(crate) fn expire_responses(&self, now: Instant) {
+        self.state.lock().expire_responses(now);
+    }
+
+    pub(crate) fn set_regions(&self, regions: BTreeMap<NodeId, Region>) {
+        self.state.lock().regions = regions;
+    }
+
+    /// The other reachable nodes of a node's region.
+    pub(crate) fn reachable_neighbours(&self, node: NodeId) -> Vec<NodeId> {
+        let state = self.state.lock();
+        let Some(region) = state.regions.get(&node) else { return Vec::new() };
+        let neighbours = state.regions.iter().filter(|(_, other)| *other == region);
+        let neighbours = neighbours.map(|(other, _)| *other);
+        neighbours.filter(|other| *other != node && !state.is_unreachable(*other)).collect()
     }
 
     /// Notifies whenever another node leads a group than before.
@@ -98,8 +147,7 @@ impl Liveness {
     /// The leader of a group and its term, according to the heartbeats of reachable nodes.
     pub(crate) fn leader_of(&self, partition: PartitionId) -> Option<(Term, NodeId)> {
         let state = self.state.lock();
-        let reachable =
-            state.heartbeats.iter().filter(|(node, _)| !state.unreachable.contains(node));
+        let reachable = state.heartbeats.iter().filter(|(node, _)| !state.is_unreachable(**node));
         let leaders = reachable
             .filter_map(|(node, heartbeat)| Some((*heartbeat.leads.get(&partition)?, *node)));
         leaders.max()
@@ -115,7 +163,8 @@ impl Liveness {
         now: Instant,
     ) -> bool {
         let mut state = self.state.lock();
-        if state.unreachable.contains(&leader) {
+        state.expire_responses(now);
+        if state.is_unreachable(leader) {
             return true;
         }
         let is_valid = |heartbeat: &&Heartbeat| {
@@ -163,6 +212,19 @@ mod tests {
         assert_eq!(liveness.leader_of(PARTITION), Some((Term(2), NODE)));
         assert_eq!(liveness.alive().len(), 1);
         assert!(!liveness.is_leader_lost(NODE, PARTITION, Term(2), now));
+    }
+
+    #[test]
+    fn report_is_overruled_while_the_node_responds() {
+        let (liveness, start) = (Liveness::default(), Instant::now());
+        liveness.record_heartbeat(NODE, leads(2), start);
+        liveness.record_response(NODE, start);
+        liveness.set(NODE, false);
+        assert!(liveness.is_disputed(NODE));
+        assert_eq!(liveness.leader_of(PARTITION), Some((Term(2), NODE)));
+        assert!(!liveness.is_leader_lost(NODE, PARTITION, Term(2), start + HEARTBEAT_INTERVAL));
+        assert!(liveness.is_leader_lost(NODE, PARTITION, Term(2), start + HEARTBEAT_VALIDITY));
+        assert!(liveness.is_unreachable(NODE) && !liveness.is_disputed(NODE));
     }
 
     #[test]

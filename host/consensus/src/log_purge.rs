@@ -48,13 +48,8 @@ async fn purge_log(replica: &Replica, size_limit_target: LogIndex, age_max: Dura
     let (others, now) = (other_replicas(replica), Instant::now());
     let target =
         replica.log_retention().purge_target(others, purged, size_limit_target, age_max, now);
-    let backup = replica
-        .context
-        .backup
-        .borrow()
-        .as_ref()
-        .and_then(|backup| backup.purge_limit(replica.partition(), age_max));
-    let limit = backup.map_or(LogIndex(u64::MAX), |copied| copied.max(size_limit_target));
+    let copied = replica.context.log_readers.purge_limit(replica.partition(), age_max);
+    let limit = copied.map_or(LogIndex(u64::MAX), |copied| copied.max(size_limit_target));
     if let Some(target) = target.map(|target| target.min(limit)).filter(|target| *target > purged) {
         // A purge that fails is repeated at the next interval.
         let _ = replica.raft.trigger().purge_log(raft_index(target)).await;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use openraft::{ChangeMembers, impls::EmptyNode};
-use stead_model::NodeId;
+use stead_model::{NodeId, RoundTrip};
 use tokio::time::Instant;
 
 use crate::{
@@ -68,15 +68,16 @@ impl JointChangeTimer {
     }
 
     /// Whether the leader must complete the joint change now.
-    pub(crate) fn is_due(&mut self, is_joint: bool, now: Instant) -> bool {
+    pub(crate) fn is_due(&mut self, is_joint: bool, round_trip: RoundTrip, now: Instant) -> bool {
         if !is_joint {
             self.reset();
             return false;
         }
-        if now < *self.0.get_or_insert(now + JOINT_TIMEOUT) {
+        let due = now + round_trip.extend(JOINT_TIMEOUT, 4);
+        if now < *self.0.get_or_insert(due) {
             return false;
         }
-        self.0 = Some(now + JOINT_TIMEOUT);
+        self.0 = Some(due);
         true
     }
 }

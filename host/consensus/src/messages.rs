@@ -81,6 +81,22 @@ pub(crate) enum Request {
     ConfirmTerm {
         term: u64,
     },
+    /// The leader asks the replica to send its store to another replica, once it includes `last`. Repeated
+    /// with the same id until the transfer ends. Needs [`REGIONS`](stead_model::FormatLevel::REGIONS).
+    SendSnapshot {
+        id: u64,
+        to: u128,
+        vote: WireVote,
+        last: WireEntryId,
+    },
+}
+
+impl Request {
+    /// The size of an append's entries. 0 for other requests.
+    pub(crate) fn entry_bytes(&self) -> usize {
+        let Self::Append { entries, .. } = self else { return 0 };
+        entries.iter().map(|entry| entry.0.len()).sum()
+    }
 }
 
 /// An encoded entry, an encoded membership, or rows of a store.
@@ -112,6 +128,8 @@ pub(crate) enum Response {
     SnapshotProgress(u64),
     /// The response to `ConfirmTerm`.
     TermConfirmed(bool),
+    /// The response to `SendSnapshot` while the transfer continues.
+    SendingSnapshot,
 }
 
 /// What a replica did when the leader asked it to start an election.

@@ -31,7 +31,7 @@ pub(crate) async fn read_index(replica: &Replica) -> Option<LogIndex> {
 pub(crate) async fn quorum_confirms_term(replica: &Replica, state: &ReplicaState) -> bool {
     let request = || Request::ConfirmTerm { term: state.term.get() };
     let agrees = |response: &Response| matches!(response, Response::TermConfirmed(true));
-    quorum_agrees(replica, state, request, QUORUM_TIMEOUT, agrees).await
+    quorum_agrees(replica, state, request, quorum_timeout(replica), agrees).await
         && confirms_term(replica, state.term)
 }
 
@@ -42,7 +42,7 @@ pub(crate) async fn committed_in_term(replica: &Replica) -> Option<LogIndex> {
         return None;
     }
     // Any acknowledgement of the leadership is recent enough for that.
-    let option = LinearizerOption::new(None, true).with_wait_timeout(QUORUM_TIMEOUT);
+    let option = LinearizerOption::new(None, true).with_wait_timeout(quorum_timeout(replica));
     let read = replica.raft.ensure_linearizable(option).await.ok()?;
     Some(log_index(read.log_id().index))
 }
@@ -51,4 +51,8 @@ pub(crate) async fn committed_in_term(replica: &Replica) -> Option<LogIndex> {
 /// has a leader yet.
 pub(crate) fn confirms_term(replica: &Replica, term: Term) -> bool {
     replica.voted_term().is_some_and(|voted| voted <= term)
+}
+
+fn quorum_timeout(replica: &Replica) -> Duration {
+    replica.context.round_trip().extend(QUORUM_TIMEOUT, 3)
 }

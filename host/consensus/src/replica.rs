@@ -28,7 +28,7 @@ use crate::{
     },
     replica_client::ReplicaClients,
     replica_state::{MembershipCache, ReplicaState},
-    snapshot::receive::SnapshotReceiver,
+    snapshot::{donor::SnapshotDonor, receive::SnapshotReceiver},
 };
 
 /// This node's replica of one group.
@@ -39,6 +39,7 @@ pub(crate) struct Replica {
     /// Clients of the group's other replicas.
     pub(crate) clients: ReplicaClients,
     pub(crate) snapshot_receiver: SnapshotReceiver,
+    pub(crate) snapshot_donor: SnapshotDonor,
     pub(crate) held_proposals: HeldProposals,
     pub(crate) planted_bug: Option<PlantedBug>,
     log_retention: Mutex<LogRetention>,
@@ -53,8 +54,7 @@ impl Replica {
         log: PartitionLog,
         planted_bug: Option<PlantedBug>,
     ) -> Result<Self, ConsensusError> {
-        let throttle = context.snapshot_throttle.clone();
-        let clients = ReplicaClients::new(log.clone(), context.transport.clone(), throttle);
+        let clients = ReplicaClients::new(log.clone(), Arc::clone(&context));
         let commit_changes =
             context.events.commit_changes(log.partition()).expect("a partition of this journal");
         let log_storage =
@@ -73,6 +73,7 @@ impl Replica {
             raft,
             log,
             clients,
+            snapshot_donor: SnapshotDonor::default(),
             held_proposals: HeldProposals::default(),
             planted_bug,
             log_retention: Mutex::new(log_retention),

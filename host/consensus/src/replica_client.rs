@@ -14,9 +14,9 @@ use tokio::time::Instant;
 
 use crate::{
     messages::{self, Message, MessageError, Request, Response},
-    raft::type_config::TypeConfig,
-    raft_transport::{RaftChannel, RaftTransport, RaftTransportError},
-    snapshot::throttle::SnapshotThrottle,
+    node_context::NodeContext,
+    raft::{log_ends::LogEnds, type_config::TypeConfig},
+    raft_transport::{RaftChannel, RaftTransportError},
     unhealthy_replicas::UnhealthyReplicas,
 };
 
@@ -24,10 +24,9 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct ReplicaClients {
     pub(crate) log: PartitionLog,
-    /// `None` on a single node.
-    pub(crate) transport: Option<Arc<dyn RaftTransport>>,
+    pub(crate) context: Arc<NodeContext>,
     pub(crate) unhealthy: UnhealthyReplicas,
-    pub(crate) snapshot_throttle: SnapshotThrottle,
+    pub(crate) log_ends: LogEnds,
     /// Until this deadline, vote requests are marked as part of a leadership transfer.
     transfer_deadline: Arc<Mutex<Option<Instant>>>,
 }
@@ -40,13 +39,9 @@ pub(crate) struct ReplicaClient {
 }
 
 impl ReplicaClients {
-    pub(crate) fn new(
-        log: PartitionLog,
-        transport: Option<Arc<dyn RaftTransport>>,
-        snapshot_throttle: SnapshotThrottle,
-    ) -> Self {
+    pub(crate) fn new(log: PartitionLog, context: Arc<NodeContext>) -> Self {
         let (unhealthy, transfer_deadline) = (UnhealthyReplicas::default(), Arc::default());
-        Self { log, transport, unhealthy, snapshot_throttle, transfer_deadline }
+        Self { log, context, unhealthy, log_ends: LogEnds::default(), transfer_deadline }
     }
 
     pub(crate) fn to(&self, node: NodeId) -> ReplicaClient {
@@ -91,7 +86,7 @@ impl ReplicaClient {
         request: Request,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Response, RPCError<TypeConfig>>> {
-        let Some(transport) = &self.group.transport else {
+        let Some(transport) = &self.group.context.transport else {
             let error = AnyError::error("this node is not in a cluster");
             let error = RPCError::Unreachable(Unreachable::new(&error));
             return Box::pin(std::future::ready(Err(error)));

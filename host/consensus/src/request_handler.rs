@@ -11,7 +11,7 @@ use crate::{
     raft::{message_codec, type_config::TypeConfig},
     read_index::confirms_term,
     replica::Replica,
-    snapshot::receive::SnapshotError,
+    snapshot::{donor::SnapshotOrder, receive::SnapshotError},
     task::Task,
 };
 
@@ -79,6 +79,10 @@ pub(crate) async fn handle_request(
         }
         Request::SnapshotChunk { id, index, rows } => {
             Ok(replica.snapshot_receiver.receive_chunk(from, id, index, rows.0).await?)
+        }
+        Request::SendSnapshot { id, to, vote, last } => {
+            let order = SnapshotOrder { id, vote: vote.into(), last: last.into() };
+            Ok(replica.snapshot_donor.handle(replica.clients.to(NodeId(to)), order).await)
         }
         Request::SnapshotProgress { id } => {
             let received = replica.snapshot_receiver.received_chunks(from, id).await;

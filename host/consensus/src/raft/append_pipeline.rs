@@ -4,6 +4,9 @@
 //! double the number of messages under load. So such an append isn't sent: the next append carries
 //! the commit index, or a heartbeat if no append follows (`commit_broadcast.rs`). openraft gets no
 //! response for it, and needs none.
+//!
+//! That heartbeat can take a quarter of a second. Between regions, callers read from followers and wait for
+//! it. So there the append without entries is sent after a short delay, unless another append follows meanwhile.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -18,16 +21,21 @@ use openraft::{
     errors::{NetworkError, RPCError},
     raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult},
 };
+use tokio::time::Instant;
 
 use super::{ids::LogId, message_codec, type_config::TypeConfig};
 use crate::{
-    messages::Response,
+    messages::{Request, Response},
     raft_transport::RaftChannel,
     replica_client::{ReplicaClient, invalid_response, request_failed},
 };
 
-/// The maximum number of appends in flight to one replica.
+/// The number of appends in flight to one replica in one room, whatever their size.
 const IN_FLIGHT_MAX: usize = 8;
+/// Between regions, further appends are sent only while fewer bytes of entries are in flight.
+const IN_FLIGHT_BYTES_MAX: usize = 16 << 20;
+/// How long the commit index waits for an append that carries it, between regions.
+const COMMIT_DELAY: Duration = Duration::from_millis(10);
 
 type AppendResult = Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>>;
 type PipelineResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
@@ -38,9 +46,23 @@ pub(crate) fn append(
     request: &AppendEntriesRequest<TypeConfig>,
     timeout: Duration,
 ) -> BoxFuture<'static, AppendResult> {
-    // A heartbeat has no entries, and must not wait behind entries.
-    let channel = if request.entries.is_empty() { RaftChannel::Control } else { RaftChannel::Log };
-    let response = client.call_raw(channel, message_codec::encode_append(request), timeout);
+    call(client, channel_of(request), message_codec::encode_append(request), timeout)
+}
+
+/// A heartbeat has no entries, and must not wait behind entries.
+fn channel_of(request: &AppendEntriesRequest<TypeConfig>) -> RaftChannel {
+    if request.entries.is_empty() { RaftChannel::Control } else { RaftChannel::Log }
+}
+
+fn call(
+    client: &ReplicaClient,
+    channel: RaftChannel,
+    append: Request,
+    timeout: Duration,
+) -> BoxFuture<'static, AppendResult> {
+    // A new connection takes several round trips, and so does a large append before TCP has sped up.
+    let timeout = client.group.context.round_trip().extend(timeout, 8);
+    let response = client.call_raw(channel, append, timeout);
     let (unhealthy, node) = (client.group.unhealthy.clone(), client.node);
     Box::pin(async move {
         let response = response.await?;
@@ -73,6 +95,8 @@ where
         timeout,
         responses: FuturesOrdered::new(),
         ranges: VecDeque::new(),
+        bytes: 0,
+        commit: None,
         all_sent: false,
         sent_through: None,
         acknowledged: None,
@@ -86,8 +110,11 @@ struct AppendPipeline<S> {
     timeout: Duration,
     /// The responses to the appends in flight.
     responses: FuturesOrdered<BoxFuture<'static, AppendResult>>,
-    /// The log ranges of the appends in flight.
-    ranges: VecDeque<LogRange>,
+    /// The log ranges of the appends in flight, and the bytes of their entries.
+    ranges: VecDeque<(LogRange, usize)>,
+    bytes: usize,
+    /// An append that has only a new commit index, and when it is sent.
+    commit: Option<(Instant, AppendEntriesRequest<TypeConfig>)>,
     all_sent: bool,
     /// The last log id that was sent on this stream.
     sent_through: Option<LogId>,
@@ -121,7 +148,8 @@ where
             if self.responses.is_empty() && self.all_sent {
                 return None;
             }
-            let may_send = !self.all_sent && self.responses.len() < IN_FLIGHT_MAX;
+            let may_send = !self.all_sent && self.has_capacity();
+            let commit_due = self.commit.as_ref().map(|(due, _)| *due).filter(|_| may_send);
             tokio::select! {
                 biased;
                 request = self.requests.next(), if may_send => match request {
@@ -129,12 +157,30 @@ where
                     None => self.all_sent = true,
                 },
                 Some(response) = self.responses.next(), if !self.responses.is_empty() => {
-                    let range = self.ranges.pop_front().unwrap_or_default();
+                    let (range, bytes) = self.ranges.pop_front().unwrap_or_default();
+                    self.bytes -= bytes;
                     let (result, is_complete) = self.accept(response, range);
                     return Some((result, is_complete.then_some(self)));
                 }
+                () = sleep_until(commit_due) => {
+                    if let Some((_, request)) = self.commit.take() {
+                        // On the channel of the entries, so that it doesn't overtake them.
+                        self.start(RaftChannel::Log, request);
+                    }
+                }
             }
         }
+    }
+
+    fn round_trip(&self) -> Duration {
+        self.client.group.context.round_trip().0
+    }
+
+    /// Whether another append may be in flight. The window has room for an append every 2 ms of the
+    /// round trip, which is twice the pace of an engine's batches.
+    fn has_capacity(&self) -> bool {
+        let Some(further) = self.responses.len().checked_sub(IN_FLIGHT_MAX) else { return true };
+        (further as u128) < self.round_trip().as_millis() / 2 && self.bytes < IN_FLIGHT_BYTES_MAX
     }
 
     /// Sends a request, unless only its commit index is new.
@@ -142,13 +188,28 @@ where
         let has_only_commit_index = request.entries.is_empty()
             && self.sent_through.is_some()
             && self.sent_through == request.prev_log_id;
-        if has_only_commit_index {
-            return;
+        let waiting = self.commit.take();
+        if !has_only_commit_index {
+            self.start(channel_of(&request), request);
+        } else if !self.round_trip().is_zero() {
+            let due = waiting.map_or_else(|| Instant::now() + COMMIT_DELAY, |(due, _)| due);
+            self.commit = Some((due, request));
         }
+    }
+
+    fn start(&mut self, channel: RaftChannel, mut request: AppendEntriesRequest<TypeConfig>) {
         let range = LogRange::of(&request);
-        self.ranges.push_back(range);
-        self.responses.push_back(append(&self.client, &request, self.timeout));
         self.sent_through = range.last;
+        if self.client.group.log_ends.trim(self.client.node, &mut request) {
+            self.ranges.push_back((range, 0));
+            let response = std::future::ready(Ok(AppendEntriesResponse::Success));
+            return self.responses.push_back(Box::pin(response));
+        }
+        let append = message_codec::encode_append(&request);
+        let bytes = append.entry_bytes();
+        self.bytes += bytes;
+        self.ranges.push_back((range, bytes));
+        self.responses.push_back(call(&self.client, channel, append, self.timeout));
     }
 
     /// Interprets a response. Also returns whether all entries of the append were accepted.
@@ -157,6 +218,9 @@ where
             Ok(response) => response,
             Err(error) => return (Err(error), false),
         };
+        if matches!(response, AppendEntriesResponse::Conflict) {
+            self.client.group.log_ends.record_conflict(self.client.node, range.previous);
+        }
         let is_complete = match &response {
             AppendEntriesResponse::Success => {
                 self.acknowledged = self.acknowledged.max(range.last);
@@ -178,6 +242,13 @@ where
             AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => false,
         };
         (Ok(response.into_stream_result(range.previous, range.last)), is_complete)
+    }
+}
+
+async fn sleep_until(due: Option<Instant>) {
+    match due {
+        Some(due) => tokio::time::sleep_until(due).await,
+        None => std::future::pending().await,
     }
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod append_pipeline;
 pub(crate) mod config;
 pub(crate) mod entry;
 pub(crate) mod ids;
+pub(crate) mod log_ends;
 pub(crate) mod log_storage;
 pub(crate) mod message_codec;
 pub(crate) mod network;

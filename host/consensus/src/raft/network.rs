@@ -25,7 +25,7 @@ use super::{
 use crate::{
     raft_transport::RaftChannel,
     replica_client::{ReplicaClient, ReplicaClients, invalid_response},
-    snapshot::send::send_snapshot,
+    snapshot::{delegation::delegate, send::send_snapshot},
 };
 
 /// The delays between calls to an unreachable replica. The last delay repeats.
@@ -76,9 +76,17 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let request = message_codec::encode_vote(&request, self.group.is_transfer_election());
+        let (group, term) = (&self.group, request.vote.leader_id.term);
+        let request = message_codec::encode_vote(&request, group.is_transfer_election());
         let response = self.call(RaftChannel::Control, request, option.soft_ttl()).await?;
-        message_codec::decode_vote_response(response).map_err(|error| invalid_response(&error))
+        let response = message_codec::decode_vote_response(response)
+            .map_err(|error| invalid_response(&error))?;
+        if let Some(last) = response.last_log_id
+            && !group.context.round_trip().0.is_zero()
+        {
+            group.log_ends.record(&group.log, self.node, term, last);
+        }
+        Ok(response)
     }
 
     async fn full_snapshot(
@@ -88,7 +96,16 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        send_snapshot(self, &vote, snapshot, cancel).await
+        let transfer = async {
+            match delegate(self, &vote, &snapshot).await {
+                Some(vote) => Ok(SnapshotResponse::new(vote)),
+                None => send_snapshot(self, &vote, snapshot).await,
+            }
+        };
+        tokio::select! {
+            sent = transfer => sent,
+            closed = cancel => Err(StreamingError::Closed(closed)),
+        }
     }
 
     fn backoff(&self) -> Option<Backoff> {

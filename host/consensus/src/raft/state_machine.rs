@@ -23,7 +23,7 @@ use crate::blocking::run_blocking;
 pub(crate) enum StoreSnapshot {
     /// This node's store, to be sent to another replica.
     Local(Arc<StoreExport>),
-    /// The leader's store, which replaces this node's.
+    /// Another replica's store, which replaces this node's.
     Imported(ImportedStore),
 }
 
@@ -45,7 +45,7 @@ impl StateMachine {
     }
 
     /// Exports the store as of now. Returns `None` if no entry was applied yet.
-    fn snapshot(&self) -> io::Result<Option<RaftSnapshot>> {
+    pub(crate) fn snapshot(&self) -> io::Result<Option<RaftSnapshot>> {
         if self.0.applied() == EntryId::default() {
             return Ok(None);
         }

@@ -1,18 +1,19 @@
-//! Sends a snapshot in chunks.
+//! Sends a snapshot in chunks. Between regions, several chunks are in flight at once.
 //!
 //! If the response to a chunk is missing, the sender asks how many chunks were received, and
 //! continues from there. The snapshot is immutable during the transfer. The transfer starts over
 //! with a new snapshot if the receiver has restarted or if the leader has changed.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use openraft::{
     AnyError, ErrorSubject, ErrorVerb, StorageError,
-    errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
+    errors::{NetworkError, RPCError, StreamingError, Unreachable},
     raft::SnapshotResponse,
 };
 use stead_journal::StoreExport;
-use stead_model::Backoff;
+use stead_model::{Backoff, RoundTrip};
 use tokio::time::Instant;
 
 use super::throttle::TransferPermit;
@@ -31,50 +32,46 @@ use crate::{
 
 /// The size of a snapshot's chunks, in bytes. The last row of a chunk may exceed it.
 pub const SNAPSHOT_CHUNK_BYTES: u64 = 512 << 10;
+const CHUNK_WINDOW_MAX: u64 = 8;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the sender retries without a response before it gives up the transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_DELAYS: Backoff = Backoff::from_millis(100, 1_000);
 
 type SendError = StreamingError<TypeConfig>;
+type PendingResponse = BoxFuture<'static, Result<Response, RPCError<TypeConfig>>>;
 
 /// Sends a snapshot, and waits until the receiver has installed it.
 pub(crate) async fn send_snapshot(
     client: &ReplicaClient,
     vote: &Vote,
     snapshot: RaftSnapshot,
-    cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
 ) -> Result<SnapshotResponse<TypeConfig>, SendError> {
     let StoreSnapshot::Local(export) = snapshot.snapshot else {
         let error = AnyError::error("an imported snapshot can't be sent");
         return Err(StreamingError::Unreachable(Unreachable::new(&error)));
     };
-    let transfer = async {
-        let throttle = &client.group.snapshot_throttle;
-        let partition = client.group.log.partition();
-        let permit = throttle.start(partition, client.node, export.bytes()).await;
-        let sender = SnapshotSender { client, permit, id: throttle.next_transfer_id() };
-        let mut index = 0;
-        while let Some(rows) = read_chunk(client, &export, index).await? {
-            sender.send_chunk(index, rows).await?;
-            index += 1;
-        }
-        let membership = &snapshot.meta.last_membership;
-        let install = || Request::InstallSnapshot {
-            id: sender.id,
-            vote: vote.into(),
-            last: export.last_applied().into(),
-            membership_entry: membership.log_id().as_ref().into(),
-            membership: WireBytes(stored_format::encode_membership(membership.membership())),
-        };
-        let response = sender.install(install).await?;
-        sender.permit.record_finished();
-        Ok(response)
+    let throttle = &client.group.context.snapshot_throttle;
+    let partition = client.group.log.partition();
+    let permit = throttle.start(partition, client.node, export.bytes()).await;
+    let sender = SnapshotSender { client, permit, id: throttle.next_transfer_id() };
+    sender.send_chunks(&export).await?;
+    let membership = &snapshot.meta.last_membership;
+    let install = || Request::InstallSnapshot {
+        id: sender.id,
+        vote: vote.into(),
+        last: export.last_applied().into(),
+        membership_entry: membership.log_id().as_ref().into(),
+        membership: WireBytes(stored_format::encode_membership(membership.membership())),
     };
-    tokio::select! {
-        sent = transfer => sent,
-        closed = cancel => Err(StreamingError::Closed(closed)),
-    }
+    let response = sender.install(install).await?;
+    sender.permit.record_finished();
+    Ok(response)
+}
+
+/// How many chunks are in flight at once: one more for each 20 ms of the round trip.
+fn chunk_window(round_trip: RoundTrip) -> u64 {
+    u64::try_from(1 + round_trip.0.as_millis() / 20).unwrap_or(u64::MAX).min(CHUNK_WINDOW_MAX)
 }
 
 async fn read_chunk(
@@ -100,38 +97,70 @@ struct SnapshotSender<'a> {
     id: u64,
 }
 
+/// A chunk that was sent once.
+struct SentChunk {
+    index: u64,
+    rows: Vec<u8>,
+    response: PendingResponse,
+}
+
 impl SnapshotSender<'_> {
-    /// Sends a chunk until the receiver has it.
-    async fn send_chunk(&self, index: u64, rows: Vec<u8>) -> Result<(), SendError> {
-        let bytes = rows.len() as u64;
-        let mut retries = Retries::default();
+    /// Sends all chunks of a store until the receiver has them.
+    async fn send_chunks(&self, export: &Arc<StoreExport>) -> Result<(), SendError> {
+        let window = chunk_window(self.client.group.context.round_trip());
+        let mut in_flight = VecDeque::new();
+        let (mut next, mut is_all_read, mut has_gap) = (0, false, false);
         loop {
-            self.permit.wait_for_rate(bytes).await;
-            self.permit.record_chunk_sent();
-            // The receiver ignores a chunk that it has already.
-            let rows = WireBytes(rows.clone());
-            match self.call(Request::SnapshotChunk { id: self.id, index, rows }).await {
+            // The receiver refuses all chunks after a lost one, so those in flight are repeated first.
+            has_gap &= !in_flight.is_empty();
+            while !is_all_read && !has_gap && (in_flight.len() as u64) < window {
+                match read_chunk(self.client, export, next).await? {
+                    Some(rows) => {
+                        let response = self.start_chunk(next, &rows).await;
+                        in_flight.push_back(SentChunk { index: next, rows, response });
+                        next += 1;
+                    }
+                    None => is_all_read = true,
+                }
+            }
+            let Some(chunk) = in_flight.pop_front() else { return Ok(()) };
+            has_gap |= self.finish_chunk(chunk, next).await?;
+        }
+    }
+
+    /// Sends a chunk, without waiting for the response. The receiver ignores a chunk that it has already.
+    async fn start_chunk(&self, index: u64, rows: &[u8]) -> PendingResponse {
+        self.permit.wait_for_rate(rows.len() as u64).await;
+        self.permit.record_chunk_sent();
+        self.call(Request::SnapshotChunk { id: self.id, index, rows: WireBytes(rows.to_vec()) })
+    }
+
+    /// Repeats a chunk until the receiver has it. `sent` is the number of chunks that were sent at least once.
+    /// Returns whether the chunk was repeated.
+    async fn finish_chunk(&self, chunk: SentChunk, sent: u64) -> Result<bool, SendError> {
+        let SentChunk { index, rows, mut response } = chunk;
+        let (mut retries, mut is_repeated) = (Retries::default(), false);
+        loop {
+            match response.await {
                 Ok(Response::ChunkReceived) => break,
                 Ok(other) => return Err(unexpected(&other)),
                 Err(error) => retries.wait(error).await?,
             }
-            if self.has_received(index, &mut retries).await? {
+            let received = self.received_chunks(&mut retries).await?;
+            // The receiver lacks an earlier chunk if it has restarted.
+            if !(index..=sent).contains(&received) {
+                return Err(failed(format!(
+                    "the receiver has {received} chunks instead of {index}"
+                )));
+            }
+            self.permit.record_resumed();
+            if received > index {
                 break;
             }
+            (response, is_repeated) = (self.start_chunk(index, &rows).await, true);
         }
-        self.permit.record_received(bytes);
-        Ok(())
-    }
-
-    /// Asks whether the receiver has a chunk. Fails if the receiver lacks an earlier chunk, because
-    /// it has restarted.
-    async fn has_received(&self, index: u64, retries: &mut Retries) -> Result<bool, SendError> {
-        let received = self.received_chunks(retries).await?;
-        if received == index || received == index.saturating_add(1) {
-            self.permit.record_resumed();
-            return Ok(received > index);
-        }
-        Err(failed(format!("the receiver has {received} chunks instead of {index}")))
+        self.permit.record_received(rows.len() as u64);
+        Ok(is_repeated)
     }
 
     /// Installs the snapshot. The request can be repeated; every repetition waits for the same
@@ -168,8 +197,10 @@ impl SnapshotSender<'_> {
         }
     }
 
-    async fn call(&self, request: Request) -> Result<Response, RPCError<TypeConfig>> {
-        self.client.call(RaftChannel::Snapshot, request, RESPONSE_TIMEOUT).await
+    fn call(&self, request: Request) -> PendingResponse {
+        // A chunk waits behind the others in flight, over a link that may be slow.
+        let timeout = self.client.group.context.round_trip().extend(RESPONSE_TIMEOUT, 50);
+        self.client.call(RaftChannel::Snapshot, request, timeout)
     }
 }
 

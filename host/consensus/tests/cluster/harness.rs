@@ -287,6 +287,20 @@ impl TestCluster {
         self.committed.insert(partition, target);
     }
 
+    /// Like [`Self::write`], but much faster. The leader must not change.
+    pub(crate) fn write_pipelined(&mut self, partition: PartitionId, count: u64) {
+        self.write(partition, 1);
+        let ((node, term), written) = (self.leader(partition), self.committed[&partition]);
+        let sequences: Vec<u64> = (written + 1..written + count).collect();
+        for sequences in sequences.chunks(100) {
+            let results = sequences.iter().map(|next| self.propose(node, partition, term, *next));
+            for result in results.collect::<Vec<_>>() {
+                result.recv_timeout(TIMEOUT).expect("a result").expect("committed");
+            }
+        }
+        self.committed.insert(partition, written + sequences.len() as u64);
+    }
+
     /// The number of a partition's events in a node's store.
     pub(crate) fn events(&self, node: NodeId, partition: PartitionId) -> u64 {
         last_event(&self.node(node), partition)

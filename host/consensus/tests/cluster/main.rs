@@ -8,5 +8,6 @@ mod harness;
 mod leadership;
 mod membership;
 mod network;
+mod regions;
 mod snapshots;
 mod storage_failures;

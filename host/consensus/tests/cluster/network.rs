@@ -1,12 +1,13 @@
-//! A network in one process, which loses messages on demand.
+//! A network in one process, which loses and delays messages on demand.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
         Arc, Mutex, OnceLock,
         atomic::{AtomicU64, Ordering},
+        mpsc,
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use futures::future::BoxFuture;
@@ -23,6 +24,16 @@ pub(crate) struct TestNetwork {
     pub(crate) snapshot_loss_interval: AtomicU64,
     pub(crate) snapshot_calls_lost: AtomicU64,
     snapshot_calls: AtomicU64,
+    /// The connections with a delay: from, to.
+    delayed: Mutex<BTreeMap<(NodeId, NodeId), DelayedLink>>,
+}
+
+type Delivery = Box<dyn FnOnce() + Send>;
+
+/// Delivers messages in order after a fixed time, on a thread that ends with the link.
+struct DelayedLink {
+    delay: Duration,
+    queue: mpsc::Sender<(Instant, Delivery)>,
 }
 
 /// The part of a call that is lost.
@@ -33,6 +44,27 @@ enum Loss {
 }
 
 impl TestNetwork {
+    pub(crate) fn set_round_trip(&self, a: NodeId, b: NodeId, round_trip: Duration) {
+        for link in [(a, b), (b, a)] {
+            let (queue, deliveries) = mpsc::channel::<(Instant, Delivery)>();
+            std::thread::spawn(move || {
+                for (due, deliver) in deliveries {
+                    std::thread::sleep(due.saturating_duration_since(Instant::now()));
+                    deliver();
+                }
+            });
+            let delayed = DelayedLink { delay: round_trip / 2, queue };
+            self.delayed.lock().expect("unpoisoned").insert(link, delayed);
+        }
+    }
+
+    fn transmit(&self, from: NodeId, to: NodeId, deliver: impl FnOnce() + Send + 'static) {
+        if let Some(link) = self.delayed.lock().expect("unpoisoned").get(&(from, to)) {
+            return drop(link.queue.send((Instant::now() + link.delay, Box::new(deliver))));
+        }
+        deliver();
+    }
+
     /// Decides whether the next snapshot call is lost.
     fn next_snapshot_loss(&self) -> Option<Loss> {
         let interval = self.snapshot_loss_interval.load(Ordering::Relaxed);
@@ -83,7 +115,9 @@ impl RaftTransport for TestTransport {
             return Box::pin(std::future::ready(Err(unreachable())));
         };
         let (respond, response) = tokio::sync::oneshot::channel();
-        receiver.handle_message(from, message, |bytes| drop(respond.send(bytes)));
+        let back = Arc::clone(&network);
+        let respond = move |bytes| back.transmit(to, from, move || drop(respond.send(bytes)));
+        network.transmit(from, to, move || receiver.handle_message(from, message, respond));
         Box::pin(async move {
             match tokio::time::timeout(timeout, response).await {
                 Ok(Ok(_)) if loss.is_some() || network.is_cut(to, from) => lost("response lost"),

@@ -5,7 +5,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use stead_consensus::{MembershipChange, SNAPSHOT_CHUNK_BYTES, SnapshotTransferLimits};
 use stead_journal::JournalOptions;
-use stead_model::{NodeId, PartitionId};
+use stead_model::{NodeId, PartitionId, RoundTrip};
 
 use crate::harness::{TestCluster, options, partitions, wait_until};
 
@@ -65,13 +65,17 @@ fn retained_log_is_limited_by_size_and_age() {
 /// A partition with one replica, whose snapshot has many chunks. Returns the partition, its leader,
 /// and a node without a replica.
 fn large_partition() -> (TestCluster, PartitionId, NodeId, NodeId) {
-    let mut cluster = TestCluster::new(options(), 2, 1);
+    large_partition_of(TestCluster::new(options(), 2, 1))
+}
+
+fn large_partition_of(mut cluster: TestCluster) -> (TestCluster, PartitionId, NodeId, NodeId) {
     let partition = PartitionId(1);
-    cluster.write(partition, 12_000);
+    cluster.write_pipelined(partition, 12_000);
     // A new replica needs a snapshot once the log is purged.
     std::thread::sleep(PURGE_WAIT);
     let (leader, _) = cluster.leader(partition);
-    let other = cluster.other_nodes(leader)[0];
+    let voters = cluster.status(leader, partition).voters;
+    let other = cluster.nodes().into_iter().find(|node| !voters.contains(node)).expect("a node");
     (cluster, partition, leader, other)
 }
 
@@ -140,4 +144,71 @@ fn snapshot_starts_over_after_receiver_restart() {
     wait_for_snapshot(&cluster, partition, other);
     let totals = cluster.snapshot_totals();
     assert!(totals.started >= 2 && totals.finished == 1, "{totals:?}");
+}
+
+#[test]
+fn chunks_in_flight_are_resumed_between_regions() {
+    let (cluster, partition, leader, other) = large_partition();
+    let round_trip = Duration::from_millis(400);
+    cluster.node(leader).set_round_trip(RoundTrip(round_trip));
+    cluster.network.set_round_trip(leader, other, round_trip);
+    cluster.network.snapshot_loss_interval.store(3, Ordering::Relaxed);
+    add_learner(&cluster, partition, other);
+    wait_until("a part is received", || cluster.snapshot_totals().bytes > 0);
+    assert!(cluster.snapshot_totals().chunks >= 4, "later chunks don't wait for the first");
+    wait_for_snapshot(&cluster, partition, other);
+    let totals = cluster.snapshot_totals();
+    assert!(totals.started == 1 && totals.resumed > 0, "{totals:?}");
+}
+
+/// A large partition with three voters, and a node without a replica in a follower's region. Returns the
+/// partition, its leader, that follower, and the node.
+fn partition_with_donor() -> (TestCluster, PartitionId, [NodeId; 3]) {
+    let (cluster, partition, leader, new) = large_partition_of(TestCluster::new(options(), 4, 3));
+    let donor = cluster.other_nodes(leader).into_iter().rfind(|node| *node != new).expect("a node");
+    let region = |node| if node == donor || node == new { "asia" } else { "eu" };
+    for node in cluster.nodes() {
+        let regions = cluster.nodes().into_iter().map(|n| (n, region(n).parse().expect("a name")));
+        cluster.node(node).set_regions(regions.collect());
+    }
+    (cluster, partition, [leader, donor, new])
+}
+
+#[test]
+fn snapshot_comes_from_the_own_region() {
+    let (mut cluster, partition, [leader, donor, new]) = partition_with_donor();
+    // The transfer outlasts several requests of the leader, and the log grows meanwhile.
+    cluster.node(donor).limit_snapshot_transfers(slow());
+    add_learner(&cluster, partition, new);
+    wait_until("a part is sent", || cluster.snapshot_totals().bytes > 0);
+    cluster.write(partition, 50);
+    wait_for_snapshot(&cluster, partition, new);
+    cluster.write(partition, 50);
+    cluster.wait_for_replicas_of(partition);
+    let started = |node| cluster.node(node).snapshot_transfer_totals().started;
+    assert_eq!((started(leader), started(donor)), (0, 1));
+}
+
+#[test]
+fn leader_sends_the_snapshot_if_the_donor_dies() {
+    let (mut cluster, partition, [leader, donor, new]) = partition_with_donor();
+    cluster.node(donor).limit_snapshot_transfers(slow());
+    add_learner(&cluster, partition, new);
+    wait_until("a part is sent", || cluster.node(donor).snapshot_transfer_totals().bytes > 0);
+    cluster.kill(donor);
+    wait_for_snapshot(&cluster, partition, new);
+    assert_eq!(cluster.node(leader).snapshot_transfer_totals().finished, 1);
+}
+
+#[test]
+fn donor_stops_when_the_leader_no_longer_asks() {
+    let (cluster, partition, [leader, donor, new]) = partition_with_donor();
+    let limits =
+        SnapshotTransferLimits { bytes_per_second: 1, ..SnapshotTransferLimits::default() };
+    cluster.node(donor).limit_snapshot_transfers(limits);
+    add_learner(&cluster, partition, new);
+    wait_until("the donor sends", || !cluster.node(donor).snapshot_transfers().is_empty());
+    cluster.network.cut.lock().expect("unpoisoned").insert((leader, donor));
+    wait_until("the donor stops", || cluster.node(donor).snapshot_transfers().is_empty());
+    wait_for_snapshot(&cluster, partition, new);
 }
