@@ -15,7 +15,7 @@
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::Xoshiro256PlusPlus};
-use stead_model::{ClusterId, NodeId};
+use stead_model::{ClusterId, NodeId, RoundTrip};
 
 use crate::{
     acceptor::AcceptorState,
@@ -48,6 +48,8 @@ pub struct Settings {
     pub has_seeds: bool,
     /// How long a majority waits for the remaining expected nodes.
     pub grace: Duration,
+    /// The longest round trip between two nodes.
+    pub round_trip: RoundTrip,
 }
 
 /// An event for the protocol.
@@ -262,7 +264,8 @@ impl Bootstrap {
         }
         let Some(since) = self.ready_since else { return };
         let position = self.nodes.iter().position(|node| *node == self.settings.node).unwrap_or(0);
-        let delay = TURN_DELAY.saturating_mul(u32::try_from(position).unwrap_or(u32::MAX));
+        let turn_delay = self.settings.round_trip.extend(TURN_DELAY, 6);
+        let delay = turn_delay.saturating_mul(u32::try_from(position).unwrap_or(u32::MAX));
         let is_own_turn = self.is_creation_requested || self.now.saturating_sub(since) >= delay;
         if self.now >= self.retry_at && is_own_turn {
             self.start_proposal();
@@ -277,8 +280,8 @@ impl Bootstrap {
         let ballot = Ballot { round, node };
         self.round = round;
         self.update_acceptor(|acceptor| acceptor.prepare(ballot));
-        let (expected_nodes, deadline) =
-            (self.settings.expected_nodes, self.now + PROPOSAL_TIMEOUT);
+        let Settings { expected_nodes, round_trip, .. } = self.settings;
+        let deadline = self.now + round_trip.extend(PROPOSAL_TIMEOUT, 4);
         let mut proposal = Proposal::new(ballot, expected_nodes, self.quorum(), deadline);
         let progress = proposal.promised(node, self.acceptor.accepted);
         self.proposal = Some(proposal);

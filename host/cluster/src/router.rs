@@ -27,6 +27,7 @@ use crate::{
 mod consumer_groups;
 mod crashes;
 mod pipelining;
+mod replaced_leader;
 
 /// How long a request waits for a leader. A failover takes about a second, so after this time
 /// the partition has probably lost its quorum.
@@ -208,8 +209,10 @@ impl Router {
     ) -> Result<T, CallError> {
         let EarlierAttempts { mut unknown, mut crashes } = earlier;
         let mut delays = RETRY_DELAYS;
-        let leader_timeout =
-            if self.leaders.has_other_candidates() { LEADER_TIMEOUT } else { Duration::ZERO };
+        let leader_timeout = match self.leaders.has_other_candidates() {
+            true => self.rpc.round_trip().extend(LEADER_TIMEOUT, 10),
+            false => Duration::ZERO,
+        };
         let mut leader_deadline = Instant::now() + leader_timeout;
         let mut changes = None;
         loop {
@@ -225,7 +228,7 @@ impl Router {
                 }
                 Some(leader) => {
                     let request = request(unknown.is_some());
-                    let result = self.rpc.call(leader, request, deadline).await;
+                    let result = self.call_leader(partition, leader, request, deadline).await;
                     if let Some(crash) = Crash::of_attempt(&result) {
                         crashes.add(leader, crash)?;
                     }

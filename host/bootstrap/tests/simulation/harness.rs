@@ -6,7 +6,7 @@ use std::{
 };
 
 use stead_bootstrap::{AcceptorState, Action, Bootstrap, Envelope, Input, Settings, WaitingFor};
-use stead_model::{ClusterId, NodeId, Random};
+use stead_model::{ClusterId, NodeId, Random, RoundTrip};
 
 /// How often a node discovers other nodes.
 const DISCOVERY_INTERVAL_MS: u64 = 300;
@@ -150,6 +150,7 @@ impl Simulation {
             may_create: node.may_create,
             has_seeds: true,
             grace: Duration::from_millis(grace_ms),
+            round_trip: RoundTrip::default(),
         };
         let acceptor = if forgets_promises { AcceptorState::default() } else { node.disk.acceptor };
         let is_unclustered = node.disk.cluster.is_none();

@@ -72,6 +72,7 @@ impl<G: ActorGuests> Departure<'_, G> {
     async fn run(&mut self) {
         let details = &self.core.details;
         let jitter = (self.core.rpc().own_id().get() % u128::from(POLL_INTERVAL_MS)) as u64;
+        let unsettled_time_max = self.core.rpc().round_trip().extend(UNSETTLED_TIME_MAX, 10);
         let (mut next_log, mut allowed_at) = (self.started, self.started);
         loop {
             let seen = self.observe().await;
@@ -79,7 +80,7 @@ impl<G: ActorGuests> Departure<'_, G> {
                 return;
             }
             match self.advance(&seen).await {
-                None if details.is_withdrawn() && allowed_at.elapsed() < UNSETTLED_TIME_MAX => {}
+                None if details.is_withdrawn() && allowed_at.elapsed() < unsettled_time_max => {}
                 None => details.set_phase(Phase::Leaving),
                 // Claim first, then look again. Of two nodes that count on each other, at least one sees
                 // the claim of the other.

@@ -69,12 +69,13 @@ impl Admission {
 
     /// Returns the nodes that responded.
     async fn ask(&self, nodes: BTreeSet<NodeId>) -> Result<BTreeSet<NodeId>, JoinError> {
-        let responses = self.rpc.call_all(nodes, &CheckAdmission, RESPONSE_TIMEOUT).await;
+        // The first request waits for a new connection.
+        let timeout = self.rpc.round_trip().extend(RESPONSE_TIMEOUT, 6);
+        let responses = self.rpc.call_all(nodes, &CheckAdmission, timeout).await;
         if responses.values().any(|is_admitted| !is_admitted) {
             return Err(JoinError::Removed);
         }
-        let reports =
-            self.rpc.call_all(responses.into_keys(), &FormatLevel, RESPONSE_TIMEOUT).await;
+        let reports = self.rpc.call_all(responses.into_keys(), &FormatLevel, timeout).await;
         reports.values().try_for_each(|report| self.level.check(report.cluster))?;
         Ok(reports.into_keys().collect())
     }

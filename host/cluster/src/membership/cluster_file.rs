@@ -1,13 +1,12 @@
 //! The files with a node's cluster, and with its acceptor state during the bootstrap.
 
-use std::{
-    io::Write,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use stead_bootstrap::AcceptorState;
 use stead_model::ClusterId;
+
+use crate::durable_file;
 
 const CLUSTER_FILE: &str = "cluster.json";
 const ACCEPTOR_FILE: &str = "bootstrap.json";
@@ -66,9 +65,9 @@ pub fn store_acceptor(state: &AcceptorState, directory: &Path) -> Result<(), Clu
 
 fn load<T: DeserializeOwned>(directory: &Path, file: &str) -> Result<Option<T>, ClusterFileError> {
     let path = directory.join(file);
-    let bytes = match std::fs::read(&path) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+    let bytes = match durable_file::read(&path) {
+        Ok(Some(bytes)) => bytes,
+        Ok(None) => return Ok(None),
         Err(error) => return Err(ClusterFileError { path, reason: error.to_string() }),
     };
     serde_json::from_slice(&bytes)
@@ -77,16 +76,10 @@ fn load<T: DeserializeOwned>(directory: &Path, file: &str) -> Result<Option<T>, 
 }
 
 fn store(value: &impl Serialize, directory: &Path, file: &str) -> Result<(), ClusterFileError> {
-    let (path, new_path) = (directory.join(file), directory.join(format!("{file}.new")));
+    let path = directory.join(file);
     let bytes = serde_json::to_vec(value).expect("plain values can be encoded");
-    let written = (|| {
-        let mut file = std::fs::File::create(&new_path)?;
-        file.write_all(&bytes)?;
-        file.sync_all()?;
-        std::fs::rename(&new_path, &path)?;
-        std::fs::File::open(directory)?.sync_all()
-    })();
-    written.map_err(|error: std::io::Error| ClusterFileError { path, reason: error.to_string() })
+    let written = durable_file::replace(&path, &bytes);
+    written.map_err(|error| ClusterFileError { path, reason: error.to_string() })
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use stead_gossip::GossipError;
 use stead_transport::StartError;
 
 use super::cluster_file::ClusterFileError;
-use crate::metadata::format_level::UnsupportedLevel;
+use crate::{metadata::format_level::UnsupportedLevel, standby::StandbyFailure};
 
 /// Why a node can't be in a cluster. The node keeps running and reports the error as a problem.
 #[derive(Debug, thiserror::Error)]
@@ -31,6 +31,15 @@ pub enum JoinError {
          one, or let the others join a cluster that this node creates"
     )]
     HasOwnData,
+    /// A standby would lose the data.
+    #[error(
+        "the data directory was used by a node without a cluster: a standby needs an empty one; to \
+         keep the data, set standby.follow=false"
+    )]
+    StandbyWithData,
+    /// The node can't take up its role in a pair of clusters.
+    #[error(transparent)]
+    Standby(#[from] StandbyFailure),
     /// The cluster continued without this node.
     #[error(
         "this node was removed from the cluster by `stead cluster recover`, and its data is \

@@ -10,4 +10,5 @@ pub mod initial_replication;
 pub mod liveness;
 pub mod monitor;
 pub mod node_blocklist;
+mod region_table;
 pub mod state;

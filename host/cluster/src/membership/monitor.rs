@@ -16,7 +16,7 @@ use stead_consensus::Consensus;
 use stead_gossip::{
     Gossip, Identity, Liveness, MemberList, MembershipEvent, SequencedEvent, Update,
 };
-use stead_model::NodeId;
+use stead_model::{FormatLevel, NodeId};
 use stead_transport::{DisconnectKind, PeerEvent, PeerEvents, Transport};
 use tokio::time::Instant;
 
@@ -24,6 +24,7 @@ use super::{
     duplicate_node::DuplicateNode,
     liveness::{KnownNode, LivenessTable},
 };
+use crate::metadata::format_level::ClusterLevel;
 
 /// How often the member list is read even without an event.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,6 +40,7 @@ pub(crate) struct Monitor {
     pub consensus: Consensus,
     pub liveness: LivenessTable,
     pub duplicate: Arc<DuplicateNode>,
+    pub level: Arc<ClusterLevel>,
 }
 
 /// What the monitor has forwarded.
@@ -88,7 +90,13 @@ impl Monitor {
 
     /// Forwards the changes of the member list.
     fn update(&self, peers: &mut Peers, members: &MemberList) {
-        self.liveness.set_known(known_nodes(members));
+        let known = known_nodes(members);
+        // With regions, leaders send a Raft message that older nodes don't know.
+        if self.level.report().cluster >= FormatLevel::REGIONS {
+            let regions = known.keys().filter_map(|id| Some((*id, self.liveness.region_of(*id)?)));
+            self.consensus.set_regions(regions.collect());
+        }
+        self.liveness.set_known(known);
         for member in &members.members {
             let (node, address) = (member.identity.node, member.identity.peer);
             if node == self.own_id {

@@ -29,20 +29,11 @@ impl NodeBlocklist {
         self.0.has_nodes.load(Ordering::Acquire) && self.0.nodes.read().contains(&node)
     }
 
-    /// Blocks these nodes and no others.
-    pub fn set(&self, nodes: BTreeSet<NodeId>) {
-        self.update(|blocked| *blocked = nodes);
-    }
-
     /// Blocks these nodes, too.
     pub fn extend(&self, nodes: impl IntoIterator<Item = NodeId>) {
-        self.update(|blocked| blocked.extend(nodes));
-    }
-
-    fn update(&self, update: impl FnOnce(&mut BTreeSet<NodeId>)) {
-        let mut nodes = self.0.nodes.write();
-        update(&mut nodes);
-        self.0.has_nodes.store(!nodes.is_empty(), Ordering::Release);
+        let mut blocked = self.0.nodes.write();
+        blocked.extend(nodes);
+        self.0.has_nodes.store(!blocked.is_empty(), Ordering::Release);
     }
 }
 
@@ -54,12 +45,10 @@ mod tests {
     fn clones_share_the_blocked_nodes() {
         let blocklist = NodeBlocklist::default();
         assert!(!blocklist.contains(NodeId(1)));
-        blocklist.set(BTreeSet::from([NodeId(1), NodeId(2)]));
+        blocklist.extend([NodeId(1), NodeId(2)]);
         assert!(blocklist.contains(NodeId(1)) && blocklist.clone().contains(NodeId(2)));
         assert!(!blocklist.contains(NodeId(3)));
         blocklist.extend([NodeId(3)]);
         assert!(blocklist.contains(NodeId(3)));
-        blocklist.set(BTreeSet::new());
-        assert!(!blocklist.contains(NodeId(1)));
     }
 }

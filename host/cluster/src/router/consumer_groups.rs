@@ -35,7 +35,7 @@ impl Router {
         let mut result = Err(CallError::unavailable("no leader of a partition responds"));
         for node in nodes.iter().cycle().skip(hash % nodes.len().max(1)).take(nodes.len()) {
             let request = LeaseEvents { group: group.clone(), count_max: count_max as u64 };
-            let deadline = Instant::now() + CALL_TIMEOUT;
+            let deadline = Instant::now() + self.rpc.round_trip().extend(CALL_TIMEOUT, 4);
             match self.rpc.call(*node, request, deadline).await {
                 Ok(events) if events.is_empty() => result = Ok(events),
                 Ok(events) => return Ok(events),
@@ -58,7 +58,7 @@ impl Router {
                 by_leader.entry(self.leaders.leader(partition)).or_default().push(acknowledgement);
             }
         }
-        let deadline = Instant::now() + CALL_TIMEOUT;
+        let deadline = Instant::now() + self.rpc.round_trip().extend(CALL_TIMEOUT, 4);
         let calls = by_leader.into_iter().map(|(leader, acknowledgements)| {
             let request = Acknowledge {
                 group: group.clone(),

@@ -24,9 +24,10 @@ impl Router {
         let deadline = || Instant::now() + timeout;
         let commands = || std::iter::once(first).chain(following);
         let mut earlier = EarlierAttempts::default();
-        if let Some(leader) = self.leaders.leader(self.count.partition_of(&first.address)) {
+        let partition = self.count.partition_of(&first.address);
+        if let Some(leader) = self.leaders.leader(partition) {
             let request = PipelinedMessages(commands().cloned().map(Into::into).collect());
-            let result = self.rpc.call(leader, request, deadline()).await;
+            let result = self.call_leader(partition, leader, request, deadline()).await;
             if let Some(crash) = Crash::of_attempt(&result)
                 && let Err(error) = earlier.crashes.add(leader, crash)
             {

@@ -14,6 +14,8 @@ use crate::{
 /// What a node replies to an attempt.
 enum Response {
     Command(Result<CommandReply, CallError>),
+    /// The node is cut off.
+    Silence,
 }
 
 /// A cluster of other nodes: its leader, and the result of each attempt.
@@ -88,9 +90,12 @@ impl RpcTransport for Shared {
         self.0.attempts.lock().extend(attempts);
         let result = self.0.results.lock().pop_front();
         let result = result.expect("no further attempt");
-        Box::pin(std::future::ready(result.map(|response| match response {
-            Response::Command(reply) => codec::encode_reply::<command::Command>(reply),
-        })))
+        Box::pin(async move {
+            match result? {
+                Response::Command(reply) => Ok(codec::encode_reply::<command::Command>(reply)),
+                Response::Silence => std::future::pending().await,
+            }
+        })
     }
 }
 
@@ -376,4 +381,25 @@ async fn each_retried_message_of_a_pipeline_has_the_whole_timeout() {
     let results = [refused()].into_iter().chain((0..3).flat_map(slow));
     let (position, result, _) = send_pipelined(results).await;
     assert_eq!((position, result.is_ok()), (2, true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_leader_is_left_once_it_is_replaced() {
+    let results = [Ok(Response::Silence), Ok(Response::Command(Ok(reply())))];
+    let cluster = FakeCluster::new(Some(2), results);
+    let (router, command, start) = (router(&cluster), command(), Instant::now());
+    router.rpc.set_round_trip(stead_model::RoundTrip(Duration::from_millis(150)));
+    let failover = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        cluster.remove_leader();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        cluster.set_leader(3);
+    };
+    let sent = router.command(&command, start + Duration::from_secs(60));
+    let (result, ()) = tokio::join!(tokio::time::timeout(Duration::from_secs(3), sent), failover);
+    assert_eq!(result, Ok(Ok(reply())));
+    let attempts = cluster.attempts().into_iter();
+    let attempts: Vec<_> =
+        attempts.map(|(to, sent)| (to, sent.origin.is_first_attempt())).collect();
+    assert_eq!(attempts, [(NodeId(2), true), (NodeId(3), false)]);
 }
