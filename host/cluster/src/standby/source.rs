@@ -164,18 +164,24 @@ impl Standby {
         let is_sealed = matches!(self.role().stance, Stance::Sealed(_));
         let read = run_blocking(move || {
             let (mut parts, mut left) = (LogParts::new(), READ_BYTES);
-            for (partition, (_, after, through)) in wanted {
+            for (partition, (_, mut after, through)) in wanted {
                 if left == 0 || partition > count.metadata() {
                     break;
                 }
-                let log = journal.log(partition);
-                let entries = match is_sealed {
-                    true => log.entries_after(after, through, left)?,
-                    false => log.committed_entries(after, through, left)?,
-                };
-                let encoded: Vec<Bytes> =
-                    entries.iter().map(|entry| encode_entry(entry).into()).collect();
-                left = left.saturating_sub(encoded.iter().map(Bytes::len).sum());
+                let (log, mut encoded) = (journal.log(partition), Vec::<Bytes>::new());
+                // A read from disk returns the entries of one write only.
+                while left > 0 {
+                    let entries = match is_sealed {
+                        true => log.entries_after(after, through, left)?,
+                        false => log.committed_entries(after, through, left)?,
+                    };
+                    let Some(last) = entries.last() else { break };
+                    after = last.id();
+                    for bytes in entries.iter().map(|entry| encode_entry(entry)) {
+                        left = left.saturating_sub(bytes.len());
+                        encoded.push(bytes.into());
+                    }
+                }
                 parts.insert(partition, (!encoded.is_empty()).then_some(encoded));
             }
             Ok(parts)

@@ -8,6 +8,7 @@ use stead_model::{NodeId, PartitionId};
 use stead_node::run_blocking;
 
 use super::{
+    log_copy::CALL_TIMEOUT,
     meetings::Target,
     messages::{Cut, Failure, Reply, Request},
     state::{Standby, Writer},
@@ -42,7 +43,7 @@ impl Standby {
         partition: PartitionId,
     ) -> Result<(), Failure> {
         let request = Request::OpenExport(node, partition);
-        let Reply::Export(export) = self.call_as_writer(source, request, CHUNKS_TIMEOUT).await?
+        let Reply::Export(export) = self.call_as_writer(source, request, CALL_TIMEOUT).await?
         else {
             return Err(Failure::unexpected_reply());
         };
