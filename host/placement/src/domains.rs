@@ -7,12 +7,13 @@ use stead_model::{NodeId, Region};
 use crate::view::{ClusterView, NodeState};
 
 /// How many voters of a group exceed a minority, summed over all domains of each kind. A group without
-/// excess survives the loss of any one domain. The larger kind of domain counts first.
+/// excess survives the loss of any one domain. Regions count first. Machines conflict with zones only if the
+/// nodes of a machine name different zones; then the machine counts, because its loss is the likelier one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Excess {
     pub(crate) regions: usize,
-    pub(crate) zones: usize,
-    pub(crate) machines: usize,
+    machines: usize,
+    zones: usize,
 }
 
 /// How far the voters of a group are from the preferred regions. Less is better.

@@ -17,7 +17,7 @@
 //! 1. Each partition has the configured number of replicas, or one on every node if there are
 //!    fewer nodes. Two nodes hold two voters each: the partition stops when either node fails,
 //!    but both disks hold every acknowledged write.
-//! 2. No region, no zone and no machine has a majority of a partition's replicas, in this order, as far
+//! 2. No region, no machine and no zone has a majority of a partition's replicas, in this order, as far
 //!    as the nodes allow. A replica is not replaced if that would give a region a majority.
 //! 3. Each preferred region has a replica, as far as rule 2 allows.
 //! 4. Missing replicas are placed by rendezvous hashing with a limit on each node's load.

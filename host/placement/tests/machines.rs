@@ -56,9 +56,8 @@ fn no_machine_has_a_majority_that_can_be_avoided() {
         let nodes = random.within(5..12);
         let machines: Vec<u64> = (0..nodes).map(|_| random.below(4)).collect();
         let mut view = cluster(&machines, replicas.get());
-        let zones = [(); 4].map(|()| random.one_in(2).then(|| random.below(2).to_string()));
-        for (node, machine) in view.nodes.values_mut().zip(&machines) {
-            node.zone = zones.get(*machine as usize).cloned().flatten();
+        for node in view.nodes.values_mut() {
+            node.zone = random.one_in(2).then(|| random.below(2).to_string());
         }
         let minority = replicas.get() / 2;
         let within_minority =

@@ -202,6 +202,6 @@ fn largest_cluster_is_planned() {
     reach_target(&settings, &mut cluster, &first);
     cluster.nodes.insert(node(60), NodeView::new(NodeState::Alive, Some("1".to_owned())));
     let second = plan(&settings, &cluster, Some(&first.target));
-    assert_eq!(second.steps.len(), 4096 * 3 / 61);
+    assert_eq!(second.steps.len(), 4096 / 21, "the new node gets its share of its zone");
     assert_eq!(plan(&settings, &cluster, Some(&second.target)), second);
 }
