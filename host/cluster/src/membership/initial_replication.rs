@@ -94,7 +94,8 @@ fn is_complete(status: &ClusterStatus) -> bool {
     let mut targets = status.partitions.iter().filter(|partition| {
         partition.placement.as_ref().is_some_and(|target| target.nodes.contains(&own.node))
     });
-    status.under_replicated + status.leaderless + status.reconfiguring == 0
+    (status.under_replicated == 0 || is_region_away(&status.nodes))
+        && status.leaderless + status.reconfiguring == 0
         && status.moves.is_empty()
         // One handover after the other, so that each has the whole bandwidth.
         && !status.nodes.iter().any(|node| node.leaving && !node.is_self && node.replicas_to_drain > 0)
@@ -102,4 +103,45 @@ fn is_complete(status: &ClusterStatus) -> bool {
         && targets.all(|partition| {
             partition.voters.contains(&own.node) || partition.learners.contains(&own.node)
         })
+}
+
+/// The replicas of a region that is away aren't replaced for a long time, so new nodes elsewhere must not wait for that.
+fn is_region_away(nodes: &[ClusterNode]) -> bool {
+    let voters = nodes.iter().filter(|node| node.voter_count > 0);
+    voters.filter_map(|node| node.region.as_ref()).any(|region| {
+        let mut members = nodes.iter().filter(|node| node.region.as_ref() == Some(region));
+        members.all(|node| node.liveness == NodeLiveness::Unreachable)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn new_node_waits_for_a_lost_node_but_not_for_a_region() {
+        let is_ready = |others: &[(&str, &str)]| {
+            let nodes = [("eu", "alive")].iter().chain(others).enumerate().map(|(n, (region, liveness))| {
+                json!({
+                    "node": n.to_string(), "liveness": liveness, "region": region, "is-self": n == 0,
+                    "draining": false, "removed": false, "leader-count": 0, "voter-count": 1,
+                    "learner-count": 0, "replicas-to-drain": 1,
+                })
+            });
+            let partition = json!({
+                "partition": 0, "term": 1, "last-index": 1, "voters": ["0"], "learners": [],
+                "is-reconfiguring": false, "replica-lag": {}, "placement": {"nodes": ["0"]},
+            });
+            is_complete(&ClusterStatus {
+                nodes: serde_json::from_value(nodes.collect()).expect("nodes"),
+                partitions: vec![serde_json::from_value(partition).expect("a partition")],
+                under_replicated: 1,
+                ..ClusterStatus::default()
+            })
+        };
+        assert!(is_ready(&[("us", "unreachable"), ("us", "unreachable")]));
+        assert!(!is_ready(&[("us", "unreachable"), ("us", "alive")]));
+    }
 }

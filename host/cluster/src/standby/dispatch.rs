@@ -113,7 +113,9 @@ impl Standby {
             (Request::Component(hash, offset), _) => {
                 self.read_component(hash, offset, from.is_none()).boxed()
             }
-            (Request::Collections(request), _) => self.read_collections(request).boxed(),
+            (Request::Collections(request), _) => {
+                self.read_collections(request, from.is_none()).boxed()
+            }
             (Request::Seal(promoter, committed), None) => self.seal(promoter, committed).boxed(),
             (Request::Drain, Some(_)) => self.drain().boxed(),
             (Request::Groups, Some(_)) => self.sealed_groups().boxed(),

@@ -267,10 +267,18 @@ impl Standby {
         })))
     }
 
-    pub(super) async fn read_collections(&self, request: Bytes) -> Result<Reply, Failure> {
+    pub(super) async fn read_collections(
+        &self,
+        request: Bytes,
+        is_for_peer: bool,
+    ) -> Result<Reply, Failure> {
         let collections = self.parts.collections.get().map(Arc::clone);
         let collections = collections.ok_or_else(|| Failure::of("the node has no collections"))?;
-        collections.serve_follower(&request).await.map(Reply::Collections).map_err(Failure::of)
+        let reply = match is_for_peer {
+            true => collections.serve_standby(&request).await,
+            false => collections.serve_follower(&request).await,
+        };
+        reply.map(Reply::Collections).map_err(Failure::of)
     }
 }
 
