@@ -23,6 +23,7 @@ use tokio::{task::JoinHandle, time::Instant};
 use super::{
     cluster_view::{node_views, partition_view},
     region_sync::RegionSync,
+    returning_nodes::ReturningNodes,
     step_tracker::StepTracker,
     unwritable_disks::UnwritableDisks,
 };
@@ -67,6 +68,7 @@ pub struct PlacementController {
 struct Rounds {
     target: Option<Target>,
     unwritable_disks: UnwritableDisks,
+    returning: ReturningNodes,
     /// The last reported machine of each node. A missed report must not change the target.
     machines: BTreeMap<NodeId, Option<String>>,
     /// The number of rounds in a row without any change.
@@ -96,6 +98,7 @@ impl PlacementController {
             let rounds = rounds.get_or_insert_with(|| Rounds {
                 target: None,
                 unwritable_disks: UnwritableDisks::default(),
+                returning: ReturningNodes::default(),
                 machines: BTreeMap::new(),
                 idle: 0,
                 last: Instant::now(),
@@ -164,12 +167,13 @@ impl PlacementController {
             }
             view.machine = rounds.machines.get(node).cloned().flatten();
         }
+        rounds.returning.update(&nodes, Instant::now());
         let latest = reports.latest();
         let mut partitions: BTreeMap<_, _> = latest
             .iter()
             .map(|(partition, report)| {
                 let mut view = partition_view(*partition, report, &nodes, &health);
-                if let Some(node) = self.steps.failed_leader(*partition) {
+                for node in rounds.returning.nodes().chain(self.steps.failed_leader(*partition)) {
                     // Prefer other candidates for a while.
                     view.voters.entry(node).and_modify(|progress| *progress = Progress::Unknown);
                 }

@@ -9,5 +9,6 @@ pub mod drain;
 pub mod executor;
 pub mod prerequisites;
 pub mod region_sync;
+pub mod returning_nodes;
 pub mod step_tracker;
 pub mod unwritable_disks;

@@ -69,7 +69,7 @@ async fn check_two_regions(cluster: &Cluster) {
     assert_eq!(Vec::from_iter(losses), [(DomainKind::Region, "eu", status.partitions.len())]);
     let shown = stead(cluster.node(2), &["cluster", "status"]).await;
     assert!(shown.stderr.contains("would not survive the loss of region \"eu\""), "{shown:?}");
-    assert!(shown.stdout.contains("round trip"), "{shown:?}");
+    assert!(shown.stdout.contains("ROUND TRIP"), "{shown:?}");
 }
 
 async fn add(cluster: &mut Cluster, region: &str) -> usize {
