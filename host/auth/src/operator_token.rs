@@ -10,12 +10,14 @@ use crate::{
     secret::{KeyPurpose, Secret},
 };
 
-/// What an operator may do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// What an operator may do. Each role includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
     /// Read everything, including the events of all entities.
     Read,
+    /// Also act as the other cluster of a pair: follow this cluster, take over from it, and fence it.
+    Standby,
     /// Also make changes.
     Operate,
 }

@@ -49,5 +49,18 @@ pub fn authorize_change(operator: &OperatorToken) -> Result<(), Problem> {
         Role::Read => Err(bearer_token::forbidden(
             "the token has the role read; changes need the role operate",
         )),
+        Role::Standby => Err(bearer_token::forbidden(
+            "the token has the role standby; changes need the role operate",
+        )),
+    }
+}
+
+/// Checks that a client may act as the other cluster of a pair.
+pub fn authorize_peer(operator: &OperatorToken) -> Result<(), Problem> {
+    match operator.role >= Role::Standby {
+        true => Ok(()),
+        false => Err(bearer_token::forbidden(
+            "the token has the role read; the other cluster of a pair needs the role standby",
+        )),
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The router, the OpenAPI description, the roles and the response to an unknown path all follow from those.
 //! A `GET` needs the role `read`. Other methods need `operate` and are audited, unless the handler's
-//! description says `security(("token" = ["read"]))`.
+//! description says `security(("token" = ["read"]))`. They are refused unless the cluster is the primary.
 //!
 //! It is an ordinary axum router, because speed doesn't matter here.
 
@@ -20,8 +20,10 @@ mod extract;
 mod feeds;
 mod hidden_routes;
 mod openapi;
+mod primary_only;
 mod reader_warnings;
 mod snapshots;
+mod standby;
 mod status;
 mod subscriptions;
 mod timers;
@@ -41,6 +43,7 @@ use futures::{StreamExt as _, future::BoxFuture};
 use http::{Method, Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use stead_api::Service;
+use stead_auth::Role;
 use tokio::sync::{Semaphore, watch};
 use tower::ServiceExt;
 use utoipa_axum::router::OpenApiRouter;
@@ -89,7 +92,8 @@ fn serve<'a>(
                 phase: seen,
             });
             let router = router.fallback(unknown_route).method_not_allowed_fallback(wrong_method);
-            Arc::new(AdminHandler { router: router.with_state(Arc::clone(&admin)), admin })
+            let router = router.with_state(Arc::clone(&admin));
+            Arc::new(AdminHandler { router, admin, exchanges: audit::ExchangeAudit::default() })
         };
         server::serve_with_startup(
             listener,
@@ -128,6 +132,7 @@ fn routes(service: Arc<dyn Service>) -> AdminRoutes {
     monitoring::routes(service)
         .merge(status::routes())
         .merge(cluster::routes())
+        .merge(standby::routes())
         .merge(backup::routes())
         .merge(components::routes())
         .merge(types::routes())
@@ -159,6 +164,7 @@ async fn wrong_method(method: Method) -> Problem {
 struct AdminHandler {
     router: Router,
     admin: AdminState,
+    exchanges: audit::ExchangeAudit,
 }
 
 impl AdminHandler {
@@ -166,12 +172,29 @@ impl AdminHandler {
         let Ok(response) = self.router.clone().oneshot(request.map(Body::new)).await;
         response
     }
+
+    async fn handle_exchange(&self, request: Request<Incoming>, peer: IpAddr) -> Response<Body> {
+        let operator = access::authenticate(&self.admin.options, request.headers(), peer);
+        let access = operator.and_then(|operator| {
+            let access = access::authorize_peer(&operator);
+            self.exchanges.record(&operator.name, peer, access.is_ok());
+            access
+        });
+        match access {
+            Ok(()) => self.route(request).await,
+            // Releases without standbys refuse the token, too. This member tells the other cluster that it isn't one.
+            Err(problem) => problem.with("needed-role", &Role::Standby).into_response(),
+        }
+    }
 }
 
 impl Handler for AdminHandler {
     type Body = Body;
 
     async fn handle(self: Arc<Self>, request: Request<Incoming>, peer: IpAddr) -> Response<Body> {
+        if standby::is_exchange(&request) {
+            return self.handle_exchange(request, peer).await;
+        }
         let operator = match access::authenticate(&self.admin.options, request.headers(), peer) {
             Ok(operator) => operator,
             Err(problem) => return problem.into_response(),
@@ -183,7 +206,10 @@ impl Handler for AdminHandler {
                 .map(|body| end_stream_after(body, operator.remaining()));
         }
         let change = audit::AuditedChange::begin(&operator.name, peer, &request);
-        let response = match access::authorize_change(&operator) {
+        let access = access::authorize_change(&operator).and_then(|()| {
+            primary_only::check(request.uri().path(), self.admin.service.standby_status())
+        });
+        let response = match access {
             Ok(()) => self.route(request).await,
             Err(problem) => problem.into_response(),
         };

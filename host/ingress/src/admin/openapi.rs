@@ -43,7 +43,7 @@ impl Description {
         document["components"]["securitySchemes"]["token"] = json!({
             "type": "http",
             "scheme": "bearer",
-            "description": "From `stead token`. The role operate includes read. By default, clients on loopback need none.",
+            "description": "From `stead token`. The role operate includes standby, which includes read. By default, clients on loopback need none.",
         });
         let text = json!({ "type": "string" });
         document["components"]["schemas"]["Problem"] = json!({
@@ -68,7 +68,7 @@ impl Description {
             if method == Method::GET || operation["security"] == needs("read") {
                 operation["security"] = needs("read");
                 self.reads.push((method, path.into()));
-            } else {
+            } else if operation["security"] != needs("standby") {
                 operation["security"] = needs("operate");
             }
             for (status, response) in operation["responses"].as_object_mut().into_iter().flatten() {

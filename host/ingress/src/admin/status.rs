@@ -1,7 +1,7 @@
 //! The node's status.
 
 use axum::{Json, extract::State};
-use stead_api::NodeStatus;
+use stead_api::{NodeStatus, StandbyStatus};
 use utoipa::ToSchema;
 
 use super::{AdminRoutes, AdminState};
@@ -20,6 +20,7 @@ pub struct StatusResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     ingress_address: Option<std::net::SocketAddr>,
+    standby: StandbyStatus,
 }
 
 /// The node's status.
@@ -28,5 +29,6 @@ pub async fn show(State(admin): State<AdminState>) -> Json<StatusResponse> {
     Json(StatusResponse {
         status: admin.service.node_status(),
         ingress_address: admin.options.ingress_address,
+        standby: admin.service.standby_status(),
     })
 }

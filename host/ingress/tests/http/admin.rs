@@ -172,6 +172,8 @@ async fn malformed_cluster_changes_are_refused() {
         ("POST", "/cluster/recover", r#"{"lost-nodes": ["x"]}"#, 400, "malformed-body"),
         ("PUT", "/chaos/blocked-nodes", r#"{"nodes": []}"#, 409, "refused"),
         ("PUT", "/chaos/blocked-nodes", "{}", 400, "malformed-body"),
+        ("PUT", "/cluster/preferred-regions", r#"{"regions": ["eu"]}"#, 409, "refused"),
+        ("PUT", "/cluster/preferred-regions", r#"{"regions": ["e u"]}"#, 400, "malformed-body"),
     ] {
         // The fake service is in no cluster.
         send(at, method, path, &json, body.as_bytes()).await.problem(status, code);

@@ -111,6 +111,7 @@ async fn described_routes_respond_as_described() {
             (_, "/views/{view}/query") => json!({ "sql": "select :a", "parameters": { "a": 1 } }),
             (_, "/cluster/recover") => json!({ "lost-nodes": ["ab".repeat(16)] }),
             (_, "/chaos/blocked-nodes") => json!({ "nodes": [] }),
+            (_, "/cluster/preferred-regions") => json!({ "regions": ["eu"] }),
             _ => json!({}),
         };
         let schema = &operation["requestBody"]["content"]["application/json"]["schema"];
@@ -156,7 +157,7 @@ async fn described_routes_respond_as_described() {
         "unknown-trace",
         "unknown-view",
     ];
-    assert_eq!((failed.len(), codes), (11, expected.into()));
+    assert_eq!((failed.len(), codes), (12, expected.into()));
 }
 
 #[tokio::test]
@@ -189,7 +190,11 @@ async fn routes_need_the_described_roles() {
     for (method, path, operation) in operations(&document) {
         let is_read = method == "GET"
             || method == "POST" && matches!(path, "/backup" | "/views/{view}/query");
-        let role = if is_read { "read" } else { "operate" };
+        let role = match path {
+            _ if is_read => "read",
+            "/standby/exchange" => "standby",
+            _ => "operate",
+        };
         assert!(
             operation.is_null() || operation["security"] == json!([{ "token": [role] }]),
             "{method} {path}"

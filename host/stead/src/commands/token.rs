@@ -15,8 +15,8 @@ pub struct Args {
     /// The operator's name, for the audit log
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     name: String,
-    /// Whether the operator may only read, or also make changes
-    #[arg(long, default_value = "read", value_parser = ["read", "operate"])]
+    /// Whether the operator may only read, or also make changes; standby is for the setting standby.token
+    #[arg(long, default_value = "read", value_parser = ["read", "standby", "operate"])]
     role: String,
     /// Time until the token expires
     #[arg(long, value_name = "DURATION", default_value = "12h", value_parser = duration::parse)]
@@ -37,7 +37,11 @@ pub fn run(args: &Args) -> Result<(), CliError> {
         CliError::usage("cluster.secret is not set")
             .hint("run the command on a node, or set STEAD_CLUSTER_SECRET")
     })?;
-    let role = if args.role == "operate" { Role::Operate } else { Role::Read };
+    let role = match args.role.as_str() {
+        "operate" => Role::Operate,
+        "standby" => Role::Standby,
+        _ => Role::Read,
+    };
     let claims = OperatorToken::new(&args.name, role, args.valid_for);
     let (token, screen) = (claims.sign(&secret), Screen::new(args.json));
     if args.json {

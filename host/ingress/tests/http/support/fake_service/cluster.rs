@@ -8,7 +8,7 @@ use stead_api::{
     CreatedCluster, DrainResponse, NodeCounters, NodeStatus, QuorumRecoveryReport,
     QuorumRecoveryRequest, StatusService,
 };
-use stead_model::{NodeId, TimestampMs};
+use stead_model::{NodeId, Region, RoundTrip, TimestampMs};
 
 use super::FakeService;
 
@@ -76,6 +76,14 @@ impl ClusterService for FakeService {
 
     fn undrain(&self, _: NodeId) -> BoxFuture<'_, Result<DrainResponse, ClusterChangeError>> {
         Box::pin(async move { Err(ClusterChangeError::not_clustered()) })
+    }
+
+    fn prefer_regions(&self, _: Vec<Region>) -> BoxFuture<'_, Result<(), ClusterChangeError>> {
+        Box::pin(async move { Err(ClusterChangeError::not_clustered()) })
+    }
+
+    fn round_trip(&self) -> RoundTrip {
+        RoundTrip::default()
     }
 
     fn recover_quorum(

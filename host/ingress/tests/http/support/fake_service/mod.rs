@@ -5,6 +5,7 @@ mod cluster;
 mod collections;
 mod entities;
 mod readers;
+mod standby;
 mod types;
 
 use std::{
@@ -15,7 +16,9 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use stead_api::{CallError, CommandReply, DeployedType, EntitySnapshot, StoredEvent};
+use stead_api::{
+    CallError, CommandReply, DeployedType, EntitySnapshot, StandbyStatus, StoredEvent,
+};
 use stead_model::{
     Address, Command, ComponentHash, Description, EventKind, Operation, Query, SequenceNumber,
     TimestampMs, TypeVersion,
@@ -40,6 +43,7 @@ struct Inner {
     events: watch::Sender<BTreeMap<String, Vec<StoredEvent>>>,
     snapshots: Mutex<BTreeMap<String, EntitySnapshot>>,
     collections: collections::Collections,
+    standby: Mutex<StandbyStatus>,
     ready: Mutex<bool>,
     types_synced: Mutex<bool>,
     other_leader: Mutex<Option<SocketAddr>>,
@@ -70,6 +74,7 @@ impl FakeService {
             events: watch::Sender::default(),
             snapshots: Mutex::default(),
             collections: Default::default(),
+            standby: Mutex::default(),
             ready: Mutex::new(true),
             types_synced: Mutex::new(true),
             other_leader: Mutex::default(),
@@ -108,6 +113,10 @@ impl FakeService {
 
     pub fn set_types(&self, types: Vec<Arc<DeployedType>>) {
         *self.0.types.write().unwrap() = Arc::new(types);
+    }
+
+    pub fn set_standby(&self, status: StandbyStatus) {
+        *self.0.standby.lock().unwrap() = status;
     }
 
     pub fn set_ready(&self, ready: bool) {
