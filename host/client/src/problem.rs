@@ -106,6 +106,8 @@ impl Problem {
             "rejected" => return ExitCode::Rejected,
             "deadline-passed" | "disk-full" | "collections-full" => return ExitCode::Unavailable,
             "entity-failed" | "replay-failed" => return ExitCode::GuestFailed,
+            // A retry must go to the other cluster.
+            "not-primary" if self.text_member("primary").is_some() => return ExitCode::Failed,
             _ => {}
         }
         match self.status {
@@ -244,6 +246,16 @@ mod tests {
     fn busy_node_shows_when_to_retry() {
         let error = error(429, &problem("mailbox-full"), Some("2"));
         assert_eq!(error.hints, ["this request recorded nothing; retry in 2 s"]);
+    }
+
+    #[test]
+    fn standby_that_knows_its_primary_is_not_retried() {
+        let mut body = problem("not-primary");
+        assert_eq!(error(503, &body, None).exit_code, ExitCode::Unavailable);
+        body["primary"] = json!("https://eu.example.com");
+        let error = error(503, &body, None);
+        assert_eq!(error.exit_code, ExitCode::Failed);
+        assert_eq!(error.hints, ["primary: https://eu.example.com"]);
     }
 
     #[test]

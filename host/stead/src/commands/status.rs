@@ -1,10 +1,10 @@
 //! `stead status`: shows the status of a node.
 
-use stead_api::NodeStatus;
+use stead_api::{NodeStatus, StandbyStatus};
 use stead_model::format_timestamp;
 use stead_terminal::{CliError, Table, format_bytes, format_count};
 
-use crate::client_flags::ClientFlags;
+use crate::{client_flags::ClientFlags, commands::role};
 
 /// Show the status of a node.
 ///
@@ -15,22 +15,39 @@ pub struct Args {
     pub client: ClientFlags,
 }
 
+/// The response of the admin API.
+#[derive(serde::Deserialize)]
+struct StatusResponse {
+    #[serde(flatten)]
+    status: NodeStatus,
+    /// Older releases have none.
+    #[serde(default)]
+    standby: StandbyStatus,
+}
+
 /// Fetches and prints the status.
 pub async fn run(args: &Args) -> Result<(), CliError> {
     let session = args.client.open()?;
     let status = session.fetch_or_print("fetching the status", "/status".into()).await?;
-    let Some::<NodeStatus>(status) = status else { return Ok(()) };
-    for problem in &status.problems {
+    let Some(StatusResponse { status, standby }) = status else { return Ok(()) };
+    for problem in status
+        .problems
+        .iter()
+        .chain(standby.problem.iter().filter(|one| !status.problems.contains(one)))
+    {
         session.screen.warning(problem);
     }
-    session.screen.table(&status_table(status))
+    session.screen.table(&status_table(status, &standby))
 }
 
-fn status_table(status: NodeStatus) -> Table {
+fn status_table(status: NodeStatus, standby: &StandbyStatus) -> Table {
     let mut table = Table::without_header();
     table.add("node", status.node);
     table.add("version", status.version);
     table.add("ready", if status.ready { "yes" } else { "no" });
+    if let Some(role) = role::describe_if_paired(standby) {
+        table.add("role of the cluster", role);
+    }
     table.add("started", format_timestamp(status.started_at));
     let (ms, entries) = (format_count(status.recovery_ms), format_count(status.recovery_entries));
     table.add("recovery", format!("{ms} ms, {entries} log entries"));
