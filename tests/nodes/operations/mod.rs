@@ -9,5 +9,6 @@ mod privacy;
 mod prometheus;
 pub mod rollout;
 mod server;
+mod standby;
 mod tls;
 mod upgrade;

@@ -13,7 +13,10 @@ use stead_tests::{
     small_disk::SmallDisk,
 };
 
-use super::server::Server;
+use super::{
+    server::Server,
+    standby::pair::{Pair, wait_caught_up},
+};
 use crate::single_node::fixture::{FEW_PARTITIONS, Fixture};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -88,7 +91,38 @@ async fn dashboard_has_data_and_each_alert_fires() {
     let update = async || cluster.node(0).post("/collections/notes/a", &json!({"set": 1})).await;
     prometheus.expect(cluster.node(0), &["CollectionsUnsent"], update).await;
     cluster.kill(0);
+    expect_region_alerts(&prometheus, &fixture.path().join("regions"), &targets).await;
+    expect_standby_alerts(&prometheus, fixture.path(), &targets).await;
     assert_eq!(prometheus.untested.take(), BTreeSet::new());
+}
+
+async fn expect_region_alerts(prometheus: &Prometheus, directory: &Path, targets: &[String]) {
+    let settings =
+        [FEW_PARTITIONS, ("STEAD_CHAOS_ENABLED", "true"), ("STEAD_CHAOS_ROUND_TRIPS", "40ms")];
+    let mut cluster = Cluster::stopped(None, directory, 2, &settings);
+    for (index, region) in ["eu", "us"].into_iter().enumerate() {
+        cluster.set(index, "STEAD_CLUSTER_REGION", region);
+        cluster.set(index, "STEAD_MONITORING_LISTEN", &targets[index]);
+    }
+    cluster.start_together(&[0, 1]).await;
+    prometheus.expect(cluster.node(0), &["FatalLoss", "RoundTripTooLow"], async || ()).await;
+}
+
+async fn expect_standby_alerts(prometheus: &Prometheus, directory: &Path, targets: &[String]) {
+    let mut pair = Pair::stopped(directory, 1, 1).await;
+    pair.eu.set(0, "STEAD_MONITORING_LISTEN", &targets[0]);
+    pair.us.set(0, "STEAD_MONITORING_LISTEN", &targets[1]);
+    pair.eu.restart(0).await;
+    pair.us.restart(0).await;
+    wait_caught_up(&pair.us).await;
+    pair.eu.kill(0);
+    prometheus.expect(pair.us.node(0), &["StandbyLags"], async || ()).await;
+    assert_eq!(
+        stead(pair.us.node(0), &["standby", "promote", "--i-accept-data-loss"]).await.exit,
+        0
+    );
+    pair.eu.restart(0).await;
+    prometheus.expect(pair.eu.node(0), &["ClusterFenced"], async || ()).await;
 }
 
 async fn deploy(node: &Node) {
