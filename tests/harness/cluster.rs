@@ -166,6 +166,12 @@ impl Cluster {
         self.peers[index]
     }
 
+    /// The addresses of a node for callers and operators, also while the node is stopped.
+    #[must_use]
+    pub fn endpoints(&self, index: usize) -> &Endpoints {
+        &self.endpoints[index]
+    }
+
     /// A running node.
     ///
     /// # Panics

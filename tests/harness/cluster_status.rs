@@ -18,6 +18,12 @@ pub fn alive(status: &ClusterStatus) -> impl Iterator<Item = &ClusterNode> + Clo
     status.nodes.iter().filter(|node| node.liveness == NodeLiveness::Alive)
 }
 
+/// The region of the node with an id.
+#[must_use]
+pub fn region_of<'a>(status: &'a ClusterStatus, id: &str) -> Option<&'a str> {
+    status.nodes.iter().find(|node| node.node == id)?.region.as_deref()
+}
+
 /// The metadata partition, and the partitions of entities.
 ///
 /// # Panics

@@ -6,7 +6,7 @@ use futures::{StreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
 use stead_guest_builder::guest;
-use stead_model::Random;
+use stead_model::{PartitionCount, Random};
 
 use crate::{
     client::{Client, Response},
@@ -30,6 +30,22 @@ pub async fn deploy(node: &Node, mut manifest: Value) -> Value {
 #[must_use]
 pub fn entities(prefix: &str, count: usize) -> Vec<String> {
     (0..count).map(|nth| format!("recorder/{prefix}{nth}")).collect()
+}
+
+/// The address of one recorder in each partition, in the order of the partitions.
+///
+/// # Panics
+/// If the number of partitions is invalid.
+#[must_use]
+pub fn one_in_each_partition(prefix: &str, partitions: u16) -> Vec<String> {
+    let count = PartitionCount::new(partitions).expect("a number of partitions");
+    let find = |partition| {
+        let mut entities = (0..u32::MAX).map(|nth| format!("recorder/{prefix}{nth}"));
+        entities.find(|entity| {
+            count.partition_of(&entity.parse().expect("an address")).get() == partition
+        })
+    };
+    (0..partitions).map(|partition| find(partition).expect("an entity")).collect()
 }
 
 /// Records events with as few commands as possible, and takes a snapshot if wanted.

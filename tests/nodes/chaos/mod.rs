@@ -20,7 +20,6 @@ mod replicas;
 mod run;
 mod schedule;
 mod tallies;
-mod transfers;
 
 use std::time::Duration;
 

@@ -11,7 +11,7 @@ use serde_json::json;
 use stead_model::Random;
 use stead_tests::{
     client::Client, cluster::Cluster, copies, exactly_once::EntityEvents, network::Network,
-    recorder,
+    recorder, transfers::Transfers,
 };
 use tempfile::TempDir;
 
@@ -23,7 +23,6 @@ use super::{
     replicas::compare,
     schedule::{Fault, Schedule},
     tallies::Tallies,
-    transfers::Transfers,
 };
 
 const PARTITIONS: u16 = 16;

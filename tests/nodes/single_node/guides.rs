@@ -4,6 +4,7 @@
 //!   stands for anything.
 //! - A block that starts with the comment `From PATH` must be an excerpt of that file, which another test builds.
 //! - A block that starts with a comment with a path is saved under this path.
+//! - A block in TOML that starts with a section of a node's settings must be accepted by `stead config`.
 //! - Other blocks in TOML or JSON are parsed. The SDK compiles other blocks in Rust as documentation tests.
 //!
 //! Indented commands are not run. [`NOT_RUN`] limits them.
@@ -23,12 +24,14 @@ use super::{
 };
 
 /// The pages and directories with indented commands. These install or build Stead, run tests or benchmarks, or need
-/// Kubernetes.
-const NOT_RUN: [&str; 5] = [
+/// Kubernetes or several regions.
+const NOT_RUN: [&str; 7] = [
     "docs/internals",
     "docs/operating/handover.md",
     "docs/operating/kubernetes.md",
     "docs/operating/memory.md",
+    "docs/operating/regions.md",
+    "docs/operating/standby.md",
     "docs/start/install.md",
 ];
 
@@ -145,6 +148,10 @@ fn check_source(guide: &Path, directory: &Path, (language, code): Block<'_>) {
             assert!(matches(&source, rest), "{path} lacks {rest}");
         }
         (["//" | "#" | "--", path], _) => std::fs::write(directory.join(path), code).expect(path),
+        ([.., "[cluster]" | "[standby]"], "toml") => {
+            std::fs::write(directory.join("settings.toml"), code).expect("a file");
+            succeed(&mut shell(directory, "stead config --config settings.toml"));
+        }
         (_, "toml") => drop(toml::from_str::<stead_model::Manifest>(code).expect(code)),
         (_, "json") => drop(serde_json::from_str::<serde_json::Value>(code).expect(code)),
         _ => {

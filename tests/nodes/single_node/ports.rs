@@ -13,6 +13,7 @@ use stead_guest_builder::guest;
 use stead_tests::{
     cli,
     client::Client,
+    local_cluster::free_ports,
     node::{binary, compile_cache, free_port},
 };
 
@@ -64,13 +65,6 @@ fn stead(directory: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// The first of 23 consecutive ports that the harness gives to no other test: enough for three nodes.
-fn free_ports() -> u16 {
-    let is_consecutive = |ports: &Vec<u16>| ports.windows(2).all(|pair| pair[1] == pair[0] + 1);
-    let mut attempts = (0..100).map(|_| (0..23).map(|_| free_port().port()).collect());
-    attempts.find(is_consecutive).expect("consecutive ports")[0]
-}
-
 fn loopback(port: u16) -> SocketAddr {
     ([127, 0, 0, 1], port).into()
 }
@@ -83,7 +77,7 @@ fn names_this_process(output: &str, port: u16) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn chosen_port_that_is_busy_names_its_holder() {
-    let (fixture, port) = (Fixture::new(), free_ports());
+    let (fixture, port) = (Fixture::new(), free_ports(3));
     let _admin = TcpListener::bind(loopback(port + 1)).expect("a free port");
     for verb in [&DEV[..], &["up"]] {
         let mut command = stead(fixture.path(), verb);
@@ -106,7 +100,7 @@ async fn one_port_for_two_listeners_is_explained() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dev_takes_a_port_or_avoids_a_busy_default() {
-    let (fixture, port) = (Fixture::new(), free_ports());
+    let (fixture, port) = (Fixture::new(), free_ports(3));
     let text = port.to_string();
     let arguments = [&DEV[..], &["--port", &text]].concat();
     let addresses = format!("{}, admin API at http://{}", loopback(port), loopback(port + 1));
@@ -124,7 +118,7 @@ async fn cluster_of_4_gib_moves_to_other_ports_with_its_data() {
     let fixture = Fixture::new();
     let component = guest("recorder").display().to_string();
     for sequence in [1, 2] {
-        let port = free_ports();
+        let port = free_ports(3);
         let text = port.to_string();
         let arguments = [&UP[..], &["3", "--set", "memory.total=4GiB", "--port", &text]].concat();
         let _up = Running::start(fixture.path(), &arguments, r#""event":"ready""#).await;

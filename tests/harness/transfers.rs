@@ -15,8 +15,9 @@ use http::Method;
 use serde_json::json;
 use stead_guest_builder::Build;
 use stead_model::Random;
-use stead_tests::{client::Client, cluster::Cluster, node::Node, sample};
 use tokio::task::JoinHandle;
+
+use crate::{client::Client, cluster::Cluster, node::Node, sample};
 
 /// What each account has at the start.
 const BALANCE: i64 = 1_000;
