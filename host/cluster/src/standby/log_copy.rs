@@ -206,7 +206,8 @@ impl Standby {
                 _ => Err(Failure::unexpected_reply()),
             }
         };
-        collections.follow_source(call).await.map_err(Failure::of)
+        let copied = collections.follow_source(call).await;
+        copied.map_err(|error| Failure(format!("the collections can't be copied: {error}")))
     }
 
     /// Gets the collections that a promoter has, so that they outlive its loss.

@@ -89,7 +89,9 @@ impl Standby {
         self.state.send_modify(|state| state.is_drained = true);
         self.update_gates();
         if let Some(collections) = self.parts.collections.get() {
-            collections.drain(DRAIN_TIMEOUT).await.map_err(Failure::of)?;
+            let drained = collections.drain(DRAIN_TIMEOUT).await;
+            drained
+                .map_err(|error| Failure(format!("its collections can't be drained: {error}")))?;
         }
         Ok(Reply::Done)
     }
