@@ -222,7 +222,15 @@ impl Collections {
     ) -> Result<Arc<Published>, CollectionError> {
         let Requirements { consistency, deadline, .. } = *requirements;
         if consistency == Consistency::Local {
-            return self.wait_for_copy(requirements, Published::has_copy).await;
+            // A copy from before a promotion may have a later epoch, and so seem to contain any context.
+            let can_judge = |copy: &Published| {
+                requirements.context.is_none()
+                    || self.is_taken_over(copy)
+                    || self.role() == Role::Following
+            };
+            return self
+                .wait_for_copy(requirements, |copy| copy.has_copy() && can_judge(copy))
+                .await;
         }
         if self.role() == Role::Following {
             return Err(not_primary());

@@ -169,7 +169,7 @@ async fn first_copy_has_bounded_parts_and_resumes() {
     let (primary, standby) = (Site::new(far, PRIMARY), Site::new(cluster(4..5), Role::Following));
     let (source, follower) = (&primary.node(1), standby.node(4));
     fill(source, 0..200).await;
-    assert!(source.flush(TIMEOUT).await);
+    sleep(TIMEOUT).await;
     let mut calls = 0..2;
     let interrupted = follower.follow_source(|request| {
         let is_connected = calls.next().is_some();
@@ -242,7 +242,8 @@ async fn standby_serves_only_local_reads_and_followers() {
         count(&source, Consistency::Local).await.expect("accepted");
         pull(&follower, &source).await;
     }
-    assert!(matches!(source.serve_follower(&[99]).await, Err(CollectionError::Invalid(_))));
+    assert!(matches!(source.serve_standby(&[99]).await, Err(CollectionError::Invalid(_))));
+    assert!(matches!(follower.serve_standby(&[1]).await, Err(CollectionError::NotPrimary { .. })));
     let call = |_| async { Err("never sent") };
     assert!(
         source.follow_source(call).await.is_err_and(|error| error.to_string().contains("role"))

@@ -249,7 +249,7 @@ pub(crate) fn requirements(context: Option<&str>, consistency: Consistency) -> R
 fn is_refusal(result: &Result<KeyValue, CollectionError>) -> bool {
     match result {
         Ok(_) | Err(CollectionError::Unconfirmed(_)) => false,
-        Err(CollectionError::Unavailable(_)) => true,
+        Err(CollectionError::Unavailable(_) | CollectionError::NotPrimary { .. }) => true,
         Err(error) => panic!("a valid update is not refused: {error}"),
     }
 }

@@ -35,6 +35,10 @@ struct Log {
     pending: Vec<Entry>,
 }
 
+/// The entries of a partition whose effects are not completed.
+#[derive(Clone)]
+pub(crate) struct Pending(Vec<Entry>);
+
 #[derive(Clone)]
 struct Entry {
     id: EntryId,
@@ -56,6 +60,16 @@ impl Partition {
 
     pub fn is_idle(&self) -> bool {
         self.log.lock().pending.is_empty()
+    }
+
+    pub fn pending(&self) -> Pending {
+        Pending(self.log.lock().pending.clone())
+    }
+
+    /// Continues an earlier state of the log, without its leader.
+    pub fn continue_from(&self, Pending(pending): Pending) {
+        let log = &mut *self.log.lock();
+        (log.term, log.leader, log.pending) = (Term(log.term.get() + 1), None, pending);
     }
 
     /// Commits the outcome of a command: an increment, or the addition and removal of a member with their witness.

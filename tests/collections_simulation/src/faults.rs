@@ -35,11 +35,15 @@ pub enum Fault {
     MetadataRollback,
     /// Another node becomes the leader of a partition, and sends its effects again.
     EffectFailover,
+    /// The standby becomes the primary, and the primary its standby.
+    Switchover,
+    /// The primary is lost. The standby continues from its last cut, and gets a new standby.
+    ForcedPromotion,
 }
 
 impl Fault {
     /// All kinds.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 18] = [
         Self::Partition,
         Self::OneWayPartition,
         Self::LostMessage,
@@ -56,7 +60,14 @@ impl Fault {
         Self::LeaderChange,
         Self::MetadataRollback,
         Self::EffectFailover,
+        Self::Switchover,
+        Self::ForcedPromotion,
     ];
+
+    /// Whether the fault needs a standby.
+    pub(crate) fn is_promotion(self) -> bool {
+        matches!(self, Self::Switchover | Self::ForcedPromotion)
+    }
 
     /// Whether the fault takes back what a node or the metadata has stored. Then even a majority can lose an update.
     pub(crate) fn is_rollback(self) -> bool {

@@ -65,6 +65,8 @@ pub(crate) struct Ledger {
     pub has_outdated_copies: bool,
     /// See [`Fault::is_rollback`](crate::Fault).
     pub has_rollback: bool,
+    /// Whether a promotion has continued from other copies than the primary's latest ones.
+    has_promotion: bool,
 }
 
 /// How often each fact counts in a copy.
@@ -209,6 +211,17 @@ impl Ledger {
         self.losses += 1;
     }
 
+    /// A cluster is promoted. The facts that fewer of these copies have are lost, until they are acknowledged again.
+    pub fn note_promotion(&mut self, copies: &[State], copies_min: usize) {
+        let counts = Vec::from_iter(copies.iter().map(|state| self.counts(state)));
+        for (id, fact) in self.facts.iter_mut().enumerate() {
+            if counts.iter().filter(|counts| counts.has(id)).count() < copies_min {
+                (fact.is_acknowledged, fact.is_settled) = (false, false);
+            }
+        }
+        (self.losses, self.has_promotion) = (self.losses + 1, true);
+    }
+
     /// Checks the copies of all machines.
     pub fn check_all<'a>(&mut self, states: impl Iterator<Item = &'a State>) {
         let counts: Vec<_> = states.map(|state| self.check(state)).collect();
@@ -240,9 +253,10 @@ impl Ledger {
             let is_promised =
                 fact.is_acknowledged && !fact.may_vanish && (fact.is_settled || !self.has_rollback);
             assert!(counts.has(id) || !is_promised, "acknowledged updates survive: {id}: {fact:?}");
-            // Nodes stop waiting for an update that is lost for good.
+            // Nodes stop waiting for an update that is lost for good. But a standby's copy may bring it back.
+            let may_return = self.has_promotion && (fact.may_vanish || !fact.is_acknowledged);
             assert!(
-                !(fact.was_missed && counts.has(id)),
+                !(fact.was_missed && counts.has(id)) || may_return,
                 "a context gives causal order: {id}: {fact:?}"
             );
         }

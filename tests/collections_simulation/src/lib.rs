@@ -16,8 +16,10 @@ mod follower;
 mod ledger;
 mod nemesis;
 mod network;
+mod promotion;
 mod run;
 mod soak;
+mod standby;
 mod world;
 
 pub use absence::{Return, return_after_absence};

@@ -46,6 +46,23 @@ impl Nemesis {
         }
     }
 
+    /// Kills a node of the standby, or cuts it off, if the run has such faults.
+    pub fn act_on_standby(&mut self) -> Option<()> {
+        let mut cluster = self.world.lock();
+        let nodes = Vec::from_iter(cluster.standby.keys().copied());
+        let node = *cluster.random.choose(&nodes)?;
+        let fault = *cluster.random.choose(&[Fault::Crash, Fault::PowerLoss, Fault::Partition])?;
+        cluster.enabled.contains(&fault).then_some(())?;
+        let duration = Duration::from_millis(cluster.random.below(FAULT_MS_MAX));
+        cluster.note(format_args!("{fault:?} of standby node {} for {duration:?}", node.get()));
+        if fault != Fault::Partition {
+            drop(cluster);
+            return self.inject(fault, node, duration);
+        }
+        cluster.isolate(node, Instant::now() + duration);
+        Some(())
+    }
+
     /// `None` if the fault hasn't happened, or is counted where it takes effect.
     fn inject(&mut self, fault: Fault, node: NodeId, duration: Duration) -> Option<()> {
         let mut cluster = self.world.lock();
@@ -78,7 +95,7 @@ impl Nemesis {
                     commits_left: cluster.random.below(30),
                     is_written: cluster.random.one_in(2),
                 };
-                let disk = cluster.machines.get(&node)?.disk.clone();
+                let disk = cluster.machine(node)?.disk.clone();
                 disk.plan(loss);
                 tokio::spawn(finish_power_loss(Arc::clone(&self.world), node, disk, duration));
                 return None;
@@ -117,7 +134,9 @@ impl Nemesis {
             Fault::LostMessage
             | Fault::DelayedMessage
             | Fault::DuplicatedMessage
-            | Fault::EffectFailover => return None,
+            | Fault::EffectFailover
+            | Fault::Switchover
+            | Fault::ForcedPromotion => return None,
         }
         Some(())
     }

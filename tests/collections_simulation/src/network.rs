@@ -2,9 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use stead_collections::{ClusterAccess, Message, Reply, Roster};
-use stead_model::NodeId;
+use stead_model::{NodeId, RoundTrip};
 use tokio::time::{sleep, timeout};
 
 use crate::{
@@ -30,14 +31,17 @@ impl ClusterAccess for Access {
 
     fn now_ms(&self) -> u64 {
         let cluster = self.world.lock();
-        let offset_ms =
-            cluster.machines.get(&self.node).map_or(0, |machine| machine.clock_offset_ms);
+        let offset_ms = cluster.machine(self.node).map_or(0, |machine| machine.clock_offset_ms);
         (START_MS + cluster.started_at.elapsed().as_millis() as u64)
             .saturating_add_signed(offset_ms)
     }
 
     fn random(&self) -> u64 {
         self.world.lock().random.next_u64()
+    }
+
+    fn round_trip(&self) -> RoundTrip {
+        self.world.lock().round_trip
     }
 
     fn has_collections(&self) -> bool {
@@ -50,7 +54,7 @@ impl ClusterAccess for Access {
             let is_heard = cluster.process(*node).is_some() && cluster.reaches(*node, self.node);
             *node != self.node && (is_heard || cluster.is_detector_blind)
         };
-        cluster.machines.keys().copied().filter(seems_alive).collect()
+        cluster.site_of(self.node).keys().copied().filter(seems_alive).collect()
     }
 
     fn departed(&self) -> BTreeSet<NodeId> {
@@ -58,7 +62,7 @@ impl ClusterAccess for Access {
     }
 
     fn nodes(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
-        Box::pin(async { self.world.lock().machines.keys().copied().collect() })
+        Box::pin(async { self.world.lock().site_of(self.node).keys().copied().collect() })
     }
 
     fn call(&self, to: NodeId, message: Message) -> BoxFuture<'_, Option<Reply>> {
@@ -67,7 +71,7 @@ impl ClusterAccess for Access {
                 return None;
             }
             // If its disk fails later, the process no longer shows the copy.
-            self.world.lock().machines.get_mut(&self.node)?.refresh();
+            self.world.lock().machine_mut(self.node)?.refresh();
             if self.world.lock().happens(Fault::DuplicatedMessage, 20) {
                 let (access, message) = (self.clone(), message.clone());
                 tokio::spawn(async move {
@@ -114,10 +118,30 @@ impl Access {
         self.travel(self.node, to).await?;
         let process = self.world.lock().process(to)?.clone();
         let reply = process.collections.handle(self.node, message).await;
-        self.world.lock().machines.get_mut(&to)?.refresh();
+        self.world.lock().machine_mut(to)?.refresh();
         self.world.lock().is_running(to, process.id).then_some(())?;
         self.travel(to, self.node).await?;
         Some(reply)
+    }
+
+    /// Carries a request of this node to its source. Some requests are served twice.
+    pub async fn pull(&self, source: NodeId, request: &[u8]) -> Option<Bytes> {
+        let exchange = async {
+            self.travel(self.node, source).await?;
+            let process = self.world.lock().process(source)?.clone();
+            let is_relay = self.world.lock().standby.contains_key(&source);
+            let serve = async || match is_relay {
+                true => process.collections.serve_follower(request).await,
+                false => process.collections.serve_standby(request).await,
+            };
+            if self.world.lock().happens(Fault::DuplicatedMessage, 100) {
+                let _ = serve().await;
+            }
+            let reply = serve().await.ok()?;
+            self.world.lock().is_running(source, process.id).then_some(())?;
+            self.travel(source, self.node).await.map(|()| reply)
+        };
+        timeout(CALL_TIMEOUT, exchange).await.ok()?
     }
 
     /// `None` if the message doesn't arrive.
@@ -149,8 +173,13 @@ impl Cluster {
             |node: &&NodeId| !roster.members.contains_key(node) && self.machines.contains_key(node);
         let dropped: Vec<_> = before.members.keys().filter(is_dropped).copied().collect();
         let is_new_beginning = roster.epoch > before.epoch + 1;
+        let is_takeover = !before.is_taken_over(self.promotions);
         self.rosters.push(roster);
         for node in dropped {
+            if is_takeover {
+                self.note_loss(node);
+                continue;
+            }
             if !is_new_beginning && self.options.absence_max < self.started_at.elapsed() {
                 self.count(Fault::LongAbsence);
             } else {

@@ -13,7 +13,7 @@ use std::{
 use futures::future::{join_all, select};
 use stead_collections::{CollectionOptions, PlantedBug};
 use stead_crdt::State;
-use stead_model::Random;
+use stead_model::{Random, RoundTrip};
 use tokio::{
     runtime::{Builder, Runtime},
     time::{Instant, sleep},
@@ -26,6 +26,7 @@ use crate::{
     effects::Partition,
     ledger::Place,
     nemesis::Nemesis,
+    standby::Standby,
     world::{Cluster, World},
 };
 
@@ -115,16 +116,19 @@ fn first_panic(work: impl FnOnce()) -> Option<String> {
 fn create_world(mut random: Random, planted_bug: Option<PlantedBug>) -> Arc<World> {
     let one_in = |fault: &Fault| match fault {
         _ if fault.is_rollback() => 8,
-        Fault::WipedDisk | Fault::ReplacedNode => 4,
+        Fault::WipedDisk | Fault::ReplacedNode | Fault::Switchover | Fault::ForcedPromotion => 4,
         _ => 2,
     };
     let mut enabled: Vec<_> =
         Fault::ALL.into_iter().filter(|fault| random.one_in(one_in(fault))).collect();
     enabled.extend(random.choose(&[Fault::Partition, Fault::OneWayPartition, Fault::Crash]));
     let has_short_patience = enabled.contains(&Fault::LongAbsence) && !random.one_in(4);
+    // In a long epoch, a node that is absent at a promotion returns before the next cleanup.
+    let has_long_epochs = enabled.contains(&Fault::ForcedPromotion) && random.one_in(2);
+    let cleanup_ms = if has_long_epochs { 5_000..10_000 } else { 200..1_500 };
     let options = CollectionOptions {
         key_retention: if random.one_in(4) { Duration::from_secs(1) } else { DAY },
-        cleanup_interval: Duration::from_millis(random.within(200..1_500)),
+        cleanup_interval: Duration::from_millis(random.within(cleanup_ms)),
         absence_max: if has_short_patience {
             Duration::from_millis(random.within(500..3_000))
         } else {
@@ -141,7 +145,13 @@ fn create_world(mut random: Random, planted_bug: Option<PlantedBug>) -> Arc<Worl
     let mut cluster = world.lock();
     (cluster.enabled, cluster.is_detector_blind) =
         (enabled.into_iter().collect(), is_detector_blind);
+    if cluster.random.one_in(4) {
+        cluster.round_trip = RoundTrip(Duration::from_millis(cluster.random.within(1..200)));
+    }
+    let has_standby = cluster.enabled.iter().any(|fault| fault.is_promotion());
+    let standby_nodes = cluster.random.choose(&[2, 3, 3, 5]).filter(|_| has_standby).copied();
     drop(cluster);
+    (0..standby_nodes.unwrap_or(0)).for_each(|_| world.add_standby_machine());
     world
 }
 
@@ -149,6 +159,11 @@ async fn scenario(world: &Arc<World>) {
     let partitions: Vec<_> =
         (0..PARTITIONS).map(|id| Partition::new(Arc::clone(world), id)).collect();
     partitions.iter().for_each(|partition| drop(tokio::spawn(Arc::clone(partition).run())));
+    let standby = Standby { world: Arc::clone(world), partitions: partitions.clone() };
+    if !world.lock().standby.is_empty() {
+        tokio::spawn(standby.clone().run());
+    }
+    let standby_agrees = || common_state(world).filter(|state| standby.has(state));
     let mut backup = Backup::new(Arc::clone(world));
     let work = async {
         update_with_faults(world, &partitions, &mut backup).await;
@@ -159,15 +174,18 @@ async fn scenario(world: &Arc<World>) {
         .await;
         // The nemesis restarts the last machines.
         sleep(Duration::from_secs(5)).await;
+        wait_until("a switchover ends", || (!world.lock().is_closed).then_some(())).await;
         let state = wait_until("all copies end equal", || common_state(world)).await;
         world.lock().ledger.check_final(&state);
         let followers_agree =
             || world.lock().processes().iter().all(|p| p.follower.agrees_with(&state));
         wait_until("followers get all changes", || followers_agree().then_some(())).await;
         check_backup(world, &mut backup).await;
+        wait_until("the standby gets all changes", standby_agrees).await;
     };
     select(Box::pin(work), Box::pin(check_copies(world))).await;
     check_cleanup(world, &partitions).await;
+    wait_until("the standby follows the cleanup", standby_agrees).await;
     let cluster = world.lock();
     assert!(
         !cluster.faults.is_empty() && cluster.ledger.acknowledged() > 0,
@@ -203,6 +221,7 @@ async fn update_with_faults(
         sleep(Duration::from_millis(600)).await;
         while is_next(pause_ms_max).await {
             nemesis.act();
+            nemesis.act_on_standby();
         }
     };
     let backups = async {
@@ -217,9 +236,10 @@ async fn check_copies(world: &World) {
     loop {
         sleep(CHECK_INTERVAL).await;
         assert!(FIRST_PANIC.with_borrow(Option::is_none), "no task has panicked");
-        let Cluster { machines, ledger, .. } = &mut *world.lock();
+        let Cluster { machines, standby, ledger, .. } = &mut *world.lock();
         machines.values_mut().for_each(|machine| machine.refresh());
         ledger.check_all(machines.values().map(|machine| &machine.state));
+        standby.values().for_each(|machine| drop(ledger.check(&machine.state)));
     }
 }
 
@@ -270,7 +290,7 @@ pub(crate) fn common_state(world: &World) -> Option<State> {
         let cluster = world.lock();
         (cluster.processes(), cluster.machines.len())
     };
-    let members = processes.iter().filter(|process| !process.collections.is_loading());
+    let members = processes.iter().filter(|process| process.collections.status().problem.is_none());
     let mut states: Vec<_> = members.filter_map(|process| process.collections.state()).collect();
     let first = states.pop().filter(|_| states.len() + 1 == machines)?;
     if states.iter().any(|state| state.version() != first.version()) {

@@ -8,10 +8,13 @@ use stead_collections::PlantedBug;
 use crate::{Fault, RunOptions, run};
 
 /// The deliberate bugs, with their names on the command line.
-pub const PLANTED_BUGS: [(PlantedBug, &str); 3] = [
+pub const PLANTED_BUGS: [(PlantedBug, &str); 6] = [
     (PlantedBug::DotReused, "dot-reused"),
     (PlantedBug::EpochClosedEarly, "epoch-closed-early"),
     (PlantedBug::DeltaAppliedTwice, "delta-applied-twice"),
+    (PlantedBug::SourceSkipsMajority, "source-skips-majority"),
+    (PlantedBug::DrainSkipped, "drain-skipped"),
+    (PlantedBug::TakeoverKeepsEpoch, "takeover-keeps-epoch"),
 ];
 
 /// From this number of seeds on, a fault that never happened is a problem.

@@ -8,12 +8,12 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
-use stead_collections::{CollectionOptions, Collections, Roster};
+use stead_collections::{CollectionOptions, Collections, Role, Roster};
 use stead_crdt::State;
-use stead_model::{NodeId, Random};
+use stead_model::{NodeId, Random, RoundTrip};
 use tokio::{task::AbortHandle, time::Instant};
 
-use crate::{Fault, disk::Disk, follower::Follower, ledger::Ledger, network::Access};
+use crate::{Fault, disk::Disk, follower::Follower, ledger::Ledger, network::Access, standby::Cut};
 
 /// All of a run. No task holds the lock while it calls the product.
 pub(crate) struct World(Mutex<Cluster>);
@@ -21,7 +21,16 @@ pub(crate) struct World(Mutex<Cluster>);
 pub(crate) struct Cluster {
     pub random: Random,
     pub options: CollectionOptions,
+    /// What the nodes are told. The network is as fast with any value.
+    pub round_trip: RoundTrip,
+    /// The machines of the primary.
     pub machines: BTreeMap<NodeId, Machine>,
+    pub standby: BTreeMap<NodeId, Machine>,
+    pub promotions: u64,
+    /// Whether the primary refuses updates, for a switchover.
+    pub is_closed: bool,
+    /// Whether the primary's Raft groups are suspended, for a switchover.
+    pub is_sealed: bool,
     pub departed: BTreeSet<NodeId>,
     /// The broken links, each with the time of its repair.
     pub cuts: BTreeMap<(NodeId, NodeId), Instant>,
@@ -46,6 +55,8 @@ pub(crate) struct Machine {
     pub clock_offset_ms: i64,
     /// The latest copy that the machine was seen to have.
     pub state: State,
+    /// On the standby: the latest cut that the machine has stored.
+    pub cut: Option<Arc<Cut>>,
 }
 
 #[derive(Clone)]
@@ -63,7 +74,12 @@ impl World {
         let cluster = Cluster {
             random,
             options,
+            round_trip: RoundTrip::default(),
             machines: BTreeMap::new(),
+            standby: BTreeMap::new(),
+            promotions: 0,
+            is_closed: false,
+            is_sealed: false,
             departed: BTreeSet::new(),
             cuts: BTreeMap::new(),
             enabled: BTreeSet::new(),
@@ -94,11 +110,20 @@ impl World {
         self.start(node);
     }
 
+    /// Adds an empty machine to the standby, and starts it.
+    pub fn add_standby_machine(self: &Arc<Self>) {
+        let mut cluster = self.lock();
+        let node = NodeId(cluster.next_id().into());
+        cluster.standby.insert(node, Machine::default());
+        drop(cluster);
+        self.start(node);
+    }
+
     /// Starts a machine's process, unless it runs or the machine is gone.
     pub fn start(self: &Arc<Self>, node: NodeId) {
         let mut cluster = self.lock();
         let (id, options) = (cluster.next_id(), cluster.options.clone());
-        let Some(machine) = cluster.machines.get(&node).filter(|m| m.process.is_none()) else {
+        let Some(machine) = cluster.machine(node).filter(|m| m.process.is_none()) else {
             return;
         };
         let disk = Box::new(machine.disk.clone());
@@ -107,11 +132,12 @@ impl World {
         let access = Arc::new(Access { world: Arc::clone(self), node, process: id });
         let (collections, run) = Collections::open(disk, access, options);
         assert_eq!(collections.failure(), None, "a node reads what it has stored");
+        collections.set_role(self.lock().role_of(node));
         let follower = Arc::<Follower>::default();
         let follow = Arc::clone(&follower).run(Arc::clone(&collections));
         let tasks = [tokio::spawn(run).abort_handle(), tokio::spawn(follow).abort_handle()];
         let process = Process { node, id, collections, follower, tasks };
-        self.lock().machines.entry(node).or_default().process = Some(process);
+        self.lock().machine_mut(node).expect("it was found above").process = Some(process);
     }
 
     /// Waits for a random time below a bound.
@@ -143,7 +169,28 @@ impl Cluster {
     }
 
     pub fn process(&self, node: NodeId) -> Option<&Process> {
-        self.machines.get(&node)?.process.as_ref()
+        self.machine(node)?.process.as_ref()
+    }
+
+    /// The machines of a node's cluster.
+    pub fn site_of(&self, node: NodeId) -> &BTreeMap<NodeId, Machine> {
+        if self.standby.contains_key(&node) { &self.standby } else { &self.machines }
+    }
+
+    pub fn machine(&self, node: NodeId) -> Option<&Machine> {
+        self.site_of(node).get(&node)
+    }
+
+    pub fn machine_mut(&mut self, node: NodeId) -> Option<&mut Machine> {
+        self.machines.get_mut(&node).or(self.standby.get_mut(&node))
+    }
+
+    pub fn role_of(&self, node: NodeId) -> Role {
+        match (self.standby.contains_key(&node), self.is_closed) {
+            (true, _) => Role::Following,
+            (false, true) => Role::Closed { promotions: self.promotions },
+            (false, false) => Role::Primary { promotions: self.promotions },
+        }
     }
 
     pub fn is_running(&self, node: NodeId, process: u64) -> bool {
@@ -166,7 +213,7 @@ impl Cluster {
 
     /// Kills a machine's process.
     pub fn stop(&mut self, node: NodeId) {
-        let Some(machine) = self.machines.get_mut(&node) else { return };
+        let Some(machine) = self.machine_mut(node) else { return };
         machine.refresh();
         machine.disk = machine.disk.detach();
         machine
@@ -179,7 +226,8 @@ impl Cluster {
 
     /// Ends all processes, which refer to the world in turn.
     pub fn stop_all(&mut self) {
-        Vec::from_iter(self.machines.keys().copied()).into_iter().for_each(|node| self.stop(node));
+        let nodes = Vec::from_iter(self.machines.keys().chain(self.standby.keys()).copied());
+        nodes.into_iter().for_each(|node| self.stop(node));
     }
 
     /// Kills a machine's process, and gives the machine another disk.
@@ -219,11 +267,20 @@ impl Cluster {
         *until = repaired_at.max(*until);
     }
 
+    /// Breaks a node's links to the other nodes of its cluster.
+    pub fn isolate(&mut self, node: NodeId, repaired_at: Instant) {
+        let others = self.site_of(node).keys().copied().filter(|other| *other != node);
+        for other in Vec::from_iter(others) {
+            self.cut((node, other), repaired_at);
+            self.cut((other, node), repaired_at);
+        }
+    }
+
     pub fn reaches(&self, from: NodeId, to: NodeId) -> bool {
         self.cuts.get(&(from, to)).is_none_or(|repaired_at| *repaired_at <= Instant::now())
     }
 
-    /// Whether a node runs, and reaches a majority in both directions.
+    /// Whether a node of the primary runs its Raft groups, and reaches a majority in both directions.
     pub fn has_quorum(&self, node: NodeId) -> bool {
         let is_connected = |other: &&NodeId| {
             self.process(**other).is_some()
@@ -231,6 +288,8 @@ impl Cluster {
                 && self.reaches(**other, node)
         };
         self.process(node).is_some()
+            && self.machines.contains_key(&node)
+            && !self.is_sealed
             && self.machines.keys().filter(is_connected).count() > self.machines.len() / 2
     }
 

@@ -41,7 +41,8 @@ type NextRequest = Result<Option<PullRequest>, CollectionError>;
 
 impl Collections {
     /// Stores every update that a majority of the primary had at the call, with the records of requests. If the source is
-    /// a follower itself, stores all that it had. `call` carries a request to [`Self::serve_follower`] on the source.
+    /// a follower itself, stores all that it had. `call` carries a request to [`Self::serve_standby`] or
+    /// [`Self::serve_follower`] on the source.
     ///
     /// One request is enough, unless the node is far behind.
     ///

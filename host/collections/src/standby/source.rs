@@ -13,6 +13,7 @@ use super::messages::{CopyPart, CopyPosition, PullReply, PullRequest, Source};
 use crate::{
     Collections, Message, PlantedBug, Reply, Requirements, Role, blocking::run_blocking,
     calls::too_few_nodes, delta_log::DeltaLog, messages::encode, replica::Published,
+    role::not_primary,
 };
 
 /// How long a node of the primary waits for the updates of a majority.
@@ -21,7 +22,18 @@ const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
 const REPLY_CHUNKS: usize = 12;
 
 impl Collections {
-    /// Answers a request of [`Self::follow_source`]. A reply has less than 4 MiB.
+    /// Answers a request of [`Self::follow_source`] from the other cluster. A reply has less than 4 MiB.
+    ///
+    /// # Errors
+    /// As [`Self::serve_follower`], or if this node follows. Its copy may then lack what its cluster has completed.
+    pub async fn serve_standby(&self, request: &[u8]) -> Result<Bytes, CollectionError> {
+        if self.role() == Role::Following {
+            return Err(not_primary());
+        }
+        self.serve_follower(request).await
+    }
+
+    /// Answers a request of [`Self::follow_source`] from another node of this cluster.
     ///
     /// # Errors
     /// If this node has no copy, or belongs to the primary and reaches no majority.
