@@ -71,6 +71,7 @@ fn open(
         egress: EgressOptions::default(),
         views,
         collections: stead_cluster::CollectionOptions::default(),
+        standby: stead_cluster::StandbyOptions::default(),
         level_max: stead_model::FormatLevel::LATEST,
     };
     let (node, threads) =
