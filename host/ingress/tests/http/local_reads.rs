@@ -34,7 +34,9 @@ async fn call_grpc(at: SocketAddr, method: &str, metadata: &[(&str, &str)]) -> H
     for (name, value) in metadata {
         request = request.header(*name, *value);
     }
-    let request = request.body(Full::new(vec![0, 0, 0, 0, 3, 0x0a, 1, b'1'].into())).unwrap();
+    // One frame with the field `id`, whose number is 9,598,403.
+    let frame = vec![0, 0, 0, 0, 6, 0x9a, 0xdc, 0xce, 0x24, 1, b'1'];
+    let request = request.body(Full::new(frame.into())).unwrap();
     connect(at).await.0.send_request(request).await.unwrap().into_parts().0.headers
 }
 
