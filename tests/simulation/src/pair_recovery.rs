@@ -58,6 +58,9 @@ impl World {
         self.run_until("the standby follows", follows, Self::describe_roles);
         let era = self.pair.era;
         for _ in 0..SWITCHOVER_ATTEMPTS {
+            if self.has_violation() {
+                return;
+            }
             self.change_roles(self.pair.interrupted.unwrap_or(RoleChange::Switchover), random);
             let is_answered = |world: &Self| world.pair.pending.is_none();
             self.run_until("a switchover ends", is_answered, Self::describe_roles);

@@ -82,7 +82,8 @@ impl World {
     fn check_loss(&mut self, lost_after: Option<u64>) {
         // After a restart, only the wall clock knows the age of a cut.
         let machines = self.primary_machines();
-        if machines.iter().any(|machine| machine.clock.has_jumped() && machine.starts > 1) {
+        let has_restarted = machines.iter().any(|machine| machine.starts > 1);
+        if has_restarted && machines.iter().any(|machine| machine.clock.has_jumped()) {
             return;
         }
         if let Some(at) =

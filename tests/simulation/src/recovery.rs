@@ -23,6 +23,8 @@ use crate::{
 
 /// The time limit of each stage of the recovery.
 const RECOVERY_MS_MAX: u64 = 60_000;
+/// The same with a standby, which waits a minute for a lost part of a store.
+const PAIR_RECOVERY_MS_MAX: u64 = 90_000;
 /// How long a quorum recovery is requested in vain.
 const REFUSED_RECOVERY_MS: u64 = 5_000;
 
@@ -128,11 +130,13 @@ impl World {
         condition: impl Fn(&Self) -> bool,
         describe: impl Fn(&Self) -> String,
     ) {
-        let deadline = self.now + RECOVERY_MS_MAX;
+        let has_standby = self.layout.scenario == Scenario::Standby;
+        let limit_ms = if has_standby { PAIR_RECOVERY_MS_MAX } else { RECOVERY_MS_MAX };
+        let deadline = self.now + limit_ms;
         while !self.has_violation() && !condition(self) {
             if self.now >= deadline {
                 let violation = format!(
-                    "not after {RECOVERY_MS_MAX} ms: {}{}",
+                    "not after {limit_ms} ms: {}{}",
                     describe(self),
                     self.describe_groups()
                 );
