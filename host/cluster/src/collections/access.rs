@@ -79,7 +79,11 @@ impl ClusterAccess for NodeAccess {
     /// Placement makes each node a member of the metadata group.
     fn nodes(&self) -> BoxFuture<'_, BTreeSet<NodeId>> {
         Box::pin(async move {
-            let group = self.consensus.group_status(self.metadata).await;
+            let mut group = self.consensus.group_status(self.metadata).await;
+            if self.consensus.is_suspended() {
+                // A sealed primary runs no groups, but reads from a majority for its standby's last pull.
+                group = self.consensus.suspended_log(self.metadata).status().await;
+            }
             &group.voters | &group.learners
         })
     }

@@ -64,7 +64,7 @@ impl Collections {
                 .await
                 .ok()
                 .flatten()
-                .ok_or_else(too_few_nodes)?;
+                .ok_or_else(no_majority)?;
         }
         if !self.is_in_use() {
             return Ok(None);
@@ -78,7 +78,8 @@ impl Collections {
         } else {
             Requirements { context: None, consistency: Consistency::Majority, deadline }
         };
-        self.readable(&needs).await.map(Some)
+        let readable = self.readable(&needs).await.map(Some);
+        readable.map_err(|error| if error == too_few_nodes() { no_majority() } else { error })
     }
 
     /// This node may have missed the first collection. A majority knows it before any of its effects is completed.
@@ -164,4 +165,10 @@ impl Collections {
     fn reply_bytes(&self) -> usize {
         REPLY_CHUNKS * self.options.chunk_bytes
     }
+}
+
+fn no_majority() -> CollectionError {
+    let reason =
+        "the collections can't be copied: a node of the primary reaches no majority of its cluster";
+    CollectionError::Unavailable(reason.into())
 }
