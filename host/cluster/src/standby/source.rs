@@ -67,6 +67,8 @@ impl Standby {
         for partition in self.parts.count.all_and_metadata() {
             let commit = nodes.commits(self.parts.liveness.alive()).await.remove(&partition);
             cut.insert(partition, commit.ok_or_else(|| Failure::of("a partition has no leader"))?);
+            // Learners differ by more than the time that a message takes.
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
         Ok(cut)
     }
