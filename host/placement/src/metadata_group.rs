@@ -11,7 +11,7 @@ use crate::{
     cluster::{Availability, Cluster},
     settings::Settings,
     step::Step,
-    view::{ClusterView, PartitionView},
+    view::{ClusterView, NodeState, PartitionView},
     voter_change::VoterChange,
 };
 
@@ -107,17 +107,24 @@ fn target_voters(
         group.voters.keys().copied().filter(|&node| cluster.keeps_replicas(node)).collect();
     let others = cluster.nodes().filter(|node| !group.voters.contains_key(node));
     let mut ready: BTreeSet<NodeId> = others.filter(is_ready).collect();
-    // A draining voter stays while a node that can replace it is still catching up.
+    // A draining voter stays while a node that can replace it is still catching up. So does a lost voter
+    // with a region: the remaining voters would need each of their regions.
     let is_pending = |node: &NodeId| {
         cluster.accepts_new(*node) && !voters.contains(node) && !ready.contains(node)
     };
     let pending = cluster.nodes().filter(is_pending).count();
-    let is_draining = |node: &NodeId| cluster.availability(*node) == Availability::Draining;
-    let mut draining: Vec<NodeId> = group.voters.keys().copied().filter(is_draining).collect();
-    draining.sort_by_key(|&node| node != leader);
-    draining.truncate(pending);
+    let may_stay = |&node: &NodeId| match cluster.state(node) {
+        NodeState::Draining => true,
+        NodeState::Unreachable { .. } => {
+            !voters.contains(&node) && cluster.domains.region(node).is_some()
+        }
+        NodeState::Alive | NodeState::Removed => false,
+    };
+    let mut leaving: Vec<NodeId> = group.voters.keys().copied().filter(may_stay).collect();
+    leaving.sort_by_key(|&node| (node != leader, !cluster.is_alive(node)));
+    leaving.truncate(pending);
     let possible =
-        (voters.len() + ready.len() + draining.len()).min(cluster.settings().replicas.get());
+        (voters.len() + ready.len() + leaving.len()).min(cluster.settings().replicas.get());
     // Four voters tolerate no more failures than three do. Two voters are allowed, because two
     // disks then hold every acknowledged write.
     let count = if possible > 2 && possible.is_multiple_of(2) { possible - 1 } else { possible };
@@ -150,7 +157,7 @@ fn target_voters(
         voters.insert(to);
     }
     let missing = count.saturating_sub(voters.len());
-    voters.extend(draining.into_iter().take(missing));
+    voters.extend(leaving.into_iter().take(missing));
     voters
 }
 
@@ -161,7 +168,7 @@ mod tests {
     use stead_model::TimestampMs;
 
     use super::*;
-    use crate::view::{Change, NodeState, NodeView, Progress};
+    use crate::view::{Change, NodeView, Progress};
 
     const METADATA: PartitionId = PartitionId(64);
     const NOW: TimestampMs = TimestampMs(1_000_000);
@@ -302,6 +309,18 @@ mod tests {
         assert_eq!(next(&three, &on(["a", "a", "b", "c"])), change(&[1, 3, 4]));
         assert_eq!(next(&three, &on(["a", "a", "b", "b"])), None);
         assert_eq!(next(&two, &on(["a", "b", "b", "c"])), change(&[1, 2, 4]));
+    }
+
+    #[test]
+    fn lost_voter_with_a_region_stays_until_it_is_replaced() {
+        let alive = NodeState::Alive;
+        let mut view = nodes(&[alive, alive, LOST, alive, alive]);
+        for (node, region) in view.nodes.values_mut().zip(["a", "b", "c", "a", "c"]) {
+            node.region = region.parse().ok();
+        }
+        assert_eq!(next(&group(&[1, 2, 3], &[]), &view), add(4));
+        assert_eq!(next(&group(&[1, 2, 3], &[4]), &view), add(5));
+        assert_eq!(next(&group(&[1, 2, 3], &[4, 5]), &view), change(&[1, 2, 5]));
     }
 
     #[test]

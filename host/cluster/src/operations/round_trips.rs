@@ -40,23 +40,19 @@ pub fn is_setting_too_low(reports: &BTreeMap<NodeId, RegionReport>) -> bool {
 mod tests {
     use super::*;
 
-    /// Nodes 1 and 2 are in `eu`, node 3 is in `us`.
-    fn reports(configured_ms: [u64; 3]) -> BTreeMap<NodeId, RegionReport> {
-        let measured_ms = [[(2, 1), (3, 80)], [(1, 2), (3, 90)], [(1, 81), (2, 85)]];
-        let nodes = (1..).map(NodeId).zip(["eu", "eu", "us"]).zip(configured_ms).zip(measured_ms);
+    /// Three nodes with these settings.
+    fn reports([first_ms, second_ms, third_ms]: [u64; 3]) -> BTreeMap<NodeId, RegionReport> {
         let report =
-            |(((node, region), configured), measured): (((_, &str), u64), [(u128, u64); 2])| {
-                let measured_us = measured.map(|(peer, ms)| (NodeId(peer), ms * 1_000)).into();
-                (
-                    node,
-                    RegionReport {
-                        region: region.parse().ok(),
-                        configured_us: configured * 1_000,
-                        measured_us,
-                    },
-                )
+            |region: &str, configured_ms: u64, measured_ms: [(u128, u64); 2]| RegionReport {
+                region: region.parse().ok(),
+                configured_us: configured_ms * 1_000,
+                measured_us: measured_ms.map(|(peer, ms)| (NodeId(peer), ms * 1_000)).into(),
             };
-        nodes.map(report).collect()
+        BTreeMap::from([
+            (NodeId(1), report("eu", first_ms, [(2, 1), (3, 80)])),
+            (NodeId(2), report("eu", second_ms, [(1, 2), (3, 90)])),
+            (NodeId(3), report("us", third_ms, [(1, 81), (2, 85)])),
+        ])
     }
 
     #[test]

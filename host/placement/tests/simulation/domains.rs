@@ -3,7 +3,10 @@
 //!
 //! `STEAD_PLACEMENT_SEEDS=5000` runs more seeds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    panic::{AssertUnwindSafe, catch_unwind},
+};
 
 use stead_model::{NodeId, Random};
 use stead_placement::{ClusterView, NodeState, NodeView, Plan, Replicas, Settings, Step};
@@ -11,6 +14,7 @@ use stead_placement::{ClusterView, NodeState, NodeView, Plan, Replicas, Settings
 use crate::harness::{Cluster, METADATA};
 
 const SEEDS: u64 = 150;
+const FAILURES_MAX: usize = 10;
 const REGIONS: [&str; 5] = ["a", "b", "c", "d", "e"];
 const NODES_MAX: usize = 14;
 
@@ -41,6 +45,14 @@ fn survives(view: &ClusterView, kind: Kind, voters: &BTreeSet<NodeId>) -> bool {
                 voters.iter().filter(|voter| kind(&view.nodes[voter]) != kind(&view.nodes[lost]));
             remaining.count() * 2 > voters.len()
         })
+}
+
+fn describe(cluster: &Cluster) -> String {
+    let nodes = cluster
+        .nodes
+        .iter()
+        .map(|(node, view)| format!("{} on {:?}: {:?}\n", node.short(), view.machine, view.state));
+    format!("{}{:?} at {:?}", String::from_iter(nodes), cluster.settings, cluster.now)
 }
 
 /// How often the interesting situations have occurred.
@@ -161,7 +173,9 @@ impl<'a> Run<'a> {
                 if holds && survives(view, kind, &before) {
                     assert!(
                         survives(view, kind, voters),
-                        "seed {seed}: {step}, from {before:?} in {view:#?}"
+                        "seed {seed}: {step}, from {:?}\n{}",
+                        view.partitions[partition],
+                        describe(&self.cluster)
                     );
                     self.counts.guarded_changes += 1;
                 }
@@ -186,7 +200,13 @@ impl<'a> Run<'a> {
             let plan = self.tick();
             self.cluster.is_settled(&plan)
         });
-        assert!(settles, "seed {}: {:#?}", self.seed, self.cluster.last);
+        assert!(
+            settles,
+            "seed {}: {:?}\n{}",
+            self.seed,
+            self.cluster.groups,
+            describe(&self.cluster)
+        );
         // Nothing moves any more, not even under a new metadata leader.
         self.cluster.forgets_targets = true;
         for _ in 0..5 {
@@ -248,9 +268,10 @@ fn no_domain_gets_a_majority_that_can_be_avoided() {
     let seeds = std::env::var("STEAD_PLACEMENT_SEEDS");
     let seeds = seeds.map_or(SEEDS, |seeds| seeds.parse().expect("a number of seeds"));
     let mut counts = Counts::default();
-    for seed in 0..seeds {
-        Run::new(seed, &mut counts).run();
-    }
+    let fails =
+        |seed: &u64| catch_unwind(AssertUnwindSafe(|| Run::new(*seed, &mut counts).run())).is_err();
+    let failed: Vec<u64> = (0..seeds).filter(fails).take(FAILURES_MAX).collect();
+    assert!(failed.is_empty(), "these seeds have failed: {failed:?}");
     println!("{seeds} seeds: {counts:?}");
     let Counts {
         changes_of_voters,
