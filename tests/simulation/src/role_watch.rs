@@ -22,6 +22,9 @@ impl World {
         if has_new_role {
             self.read_role(node);
         }
+        if self.properties.is_abandoned(node.machine) && self.replicates_promoted_logs(node) {
+            self.properties.rejoin(node.machine);
+        }
         let has_new_logs = self.observer.read_logs(node, &self.trace, &mut self.properties);
         if (has_new_role || has_new_logs) && self.role(node.machine) == Some(ClusterRole::Standby) {
             self.read_cut(node);
@@ -32,6 +35,15 @@ impl World {
     pub fn role(&self, machine: MachineId) -> Option<ClusterRole> {
         let (node, role) = self.pair.roles.get(&machine)?;
         (self.machines.get(machine)?.node == Some(*node)).then_some(*role)
+    }
+
+    /// A node with a new disk runs its groups, and may get entries before it hears of the promotion.
+    fn replicates_promoted_logs(&self, node: &Node) -> bool {
+        let has_entries =
+            |partition| node.consensus.journal().log(partition).state().last != EntryId::default();
+        self.primary_range().contains(&node.machine)
+            && !node.consensus.is_suspended()
+            && self.count.all_and_metadata().any(has_entries)
     }
 
     fn read_role(&mut self, node: &Node) {
