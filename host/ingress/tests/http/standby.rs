@@ -34,9 +34,9 @@ async fn only_the_primary_accepts_changes() {
             assert!(problem["detail"].as_str().unwrap().contains(PRIMARY), "{problem}");
         }
         assert_eq!(get(at, "/types/cart").await.status, 200);
-        // These reach the service, which has no cluster and no view.
+        // This reaches the service, which has no cluster.
         send(at, "PUT", "/cluster", &[], b"").await.problem(409, "refused");
-        post(at, "/views/rows/query", r#"{"sql": "select 1"}"#).await.problem(404, "unknown-view");
+        assert_eq!(post(at, "/views/rows/query", r#"{"sql": "select 1"}"#).await.status, 200);
     }
 }
 

@@ -112,7 +112,7 @@ async fn expect_copies(node: &Node) {
     .await;
     for (key, value) in [("early", 1), ("late", 2)] {
         let path = format!("/collections/notes/{key}");
-        node.wait_until(&path, async || node.get(&path).await.json()["value"] == value).await;
+        node.wait_until(&path, async || node.get(&path).await.json() == value).await;
     }
 }
 
@@ -146,7 +146,7 @@ async fn standby_sends_no_effects_until_it_is_promoted() {
     ok_json(&primary.call("recorder/a", "record", &json!({"serial": "now"})).await);
     let sent = || [&requests, &webhooks].map(|service| service.requests("/hang").len());
     primary.wait_until("both services have a request", async || !sent().contains(&0)).await;
-    wait_caught_up(&pair.us).await;
+    expect_count(&pair.us, 1).await;
     // The message stays pending for some seconds, because its receiver's type is missing.
     let message =
         primary.call("recorder/c", "trigger-record-sender", &json!({"to": "missing/1"})).await;

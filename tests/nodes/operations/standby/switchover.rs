@@ -8,7 +8,7 @@ use super::{
     pair::{Pair, ingress_url, wait_caught_up, wait_role},
     transfers::{Ledger, Load, phase},
 };
-use crate::single_node::fixture::Fixture;
+use crate::single_node::fixture::{Fixture, ok_json};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn switchover_and_back_loses_and_repeats_nothing() {
@@ -18,10 +18,15 @@ async fn switchover_and_back_loses_and_repeats_nothing() {
     assert!(refused.exit == 1 && refused.stderr.contains("nothing was changed"), "{refused:?}");
     let load = Load::start(&pair.eu, json!({})).await;
     load.wait_served_by(&pair.eu).await;
-    for (primary, standby) in [(&pair.eu, &pair.us), (&pair.us, &pair.eu)] {
-        tokio::time::sleep(phase()).await;
-        switch_over(primary, standby, &load).await;
-    }
+    tokio::time::sleep(phase()).await;
+    switch_over(&pair.eu, &pair.us, &load).await;
+    // Only the second switchover has collections to hand over.
+    let likes = json!({"type": "likes", "collection": {"kind": "counter"}});
+    pair.us.node(0).deploy_bytes(stead_model::collection::COMPONENT, &likes).await;
+    tokio::time::sleep(phase()).await;
+    like(&pair.us).await;
+    switch_over(&pair.us, &pair.eu, &load).await;
+    like(&pair.eu).await;
     tokio::time::sleep(phase()).await;
 
     let calls = load.stop().await;
@@ -32,6 +37,19 @@ async fn switchover_and_back_loses_and_repeats_nothing() {
     ledger.check_accounts(pair.eu.node(0)).await;
     ledger.check_views(&pair.eu).await;
     ledger.check_views(&pair.us).await;
+    for node in pair.eu.running().chain(pair.us.running()) {
+        node.wait_until("each node's like counts once", async || {
+            node.get("/collections/likes/a").await.json() == 6
+        })
+        .await;
+    }
+}
+
+/// Increments a counter on each node.
+async fn like(cluster: &Cluster) {
+    for node in cluster.running() {
+        ok_json(&node.post("/collections/likes/a", &json!({"increment": 1})).await);
+    }
 }
 
 async fn switch_over(primary: &Cluster, standby: &Cluster, load: &Load) {
