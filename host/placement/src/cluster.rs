@@ -78,6 +78,10 @@ impl<'a> Cluster<'a> {
             {
                 Availability::Awaited
             }
+            // The node was lost before its region was recorded, and may never return.
+            NodeState::Unreachable { .. } if cluster.domains.region(node).is_none() => {
+                Availability::Lost
+            }
             NodeState::Unreachable { .. } => overdue,
         };
         cluster.availabilities = cluster.nodes().map(|node| (node, availability(node))).collect();
@@ -88,7 +92,9 @@ impl<'a> Cluster<'a> {
     fn needs_unreachable_nodes(&self) -> bool {
         let replicas = self.settings.replicas.get();
         let suffice = |counts: fn(NodeState) -> bool| {
-            let nodes = self.nodes().filter(|&node| counts(self.state(node)));
+            // An unreachable node without a known region doesn't stand for a region of its own.
+            let is_located = |node| self.is_alive(node) || self.domains.region(node).is_some();
+            let nodes = self.nodes().filter(|&node| counts(self.state(node)) && is_located(node));
             self.domains.region_capacity(nodes, replicas) >= replicas
         };
         self.nodes().any(|node| self.domains.region(node).is_some())

@@ -1,7 +1,7 @@
 //! Clusters with uneven regions, zones and machines, under random faults. No step spreads voters worse than they
 //! must be, and after the faults the cluster settles in the best layout.
 //!
-//! `STEAD_PLACEMENT_SEEDS=5000` runs more seeds.
+//! `STEAD_PLACEMENT_SEEDS=1200` runs more seeds.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

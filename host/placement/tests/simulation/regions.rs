@@ -103,6 +103,16 @@ fn lost_region_is_replaced_as_far_as_the_rule_allows() {
     assert_eq!(layouts(&cluster), ["abbcc"]);
 }
 
+/// A node can be lost before its region is recorded.
+#[test]
+fn dead_node_without_a_region_is_replaced() {
+    let mut cluster = cluster(Replicas::Three, &["a", "", "b"]);
+    cluster.kill(cluster.nodes_in("")[0]);
+    cluster.join_at("a");
+    run(&mut cluster, GRACE_TICKS);
+    assert_eq!(layouts(&cluster), ["aab"]);
+}
+
 /// Four voters in three regions would not survive the loss of the region with two.
 #[test]
 fn two_voters_join_at_once_in_spite_of_the_move_limit() {
