@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use stead_model::{FormatLevel, NodeId};
+use stead_model::{EntryId, FormatLevel, NodeId};
 use tokio::time::Instant;
 
 use super::{
@@ -82,6 +82,8 @@ impl Standby {
                 self.learn(&reply).await;
                 let contact = Some((Instant::now(), reply.role.stance.clone()));
                 let problem = match reply.body {
+                    // A new node of a standby looks unrelated until it has its cluster's role.
+                    Reply::Refused(_) if self.is_new_node() => return,
                     Reply::Refused(reason) => Some(Failure(reason)),
                     _ => None,
                 };
@@ -99,6 +101,11 @@ impl Standby {
             }
         }
         self.state.send_modify(|state| state.peer_problem = problem);
+    }
+
+    fn is_new_node(&self) -> bool {
+        let metadata = self.parts.consensus.journal().log(self.parts.count.metadata());
+        self.role().is_first() && metadata.applied() == EntryId::default()
     }
 
     async fn learn(self: &Arc<Self>, reply: &Message<Reply>) {
