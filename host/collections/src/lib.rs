@@ -18,6 +18,7 @@ mod follow;
 mod messages;
 mod options;
 mod peers;
+mod permissions;
 mod redb_storage;
 mod replica;
 mod replication;

@@ -2,8 +2,9 @@
 //!
 //! A source keeps nothing about its followers, except the state of a copy in progress. So each request may reach another node.
 
+mod load;
 mod messages;
 mod pull;
 mod source;
 
-pub(crate) use pull::Load;
+pub(crate) use load::Load;

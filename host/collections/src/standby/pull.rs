@@ -8,7 +8,8 @@ use bytes::Bytes;
 use stead_api::CollectionError;
 use stead_crdt::{Roster, StateLoader, VersionVector};
 
-use super::messages::{CopyPart, CopyPosition, PullReply, PullRequest, Source};
+use super::load::Load;
+use super::messages::{CopyPart, PullReply, PullRequest, Source};
 use crate::{
     Collections, Role,
     blocking::run_blocking,
@@ -18,13 +19,6 @@ use crate::{
 
 /// The most requests in one pull. That is more than a copy in any memory needs.
 const REQUESTS_MAX: usize = 100_000;
-
-/// A copy in progress. It outlasts a pull that fails or is cancelled.
-pub(crate) struct Load {
-    roster: Roster,
-    loader: StateLoader,
-    next: CopyPosition,
-}
 
 /// One call of [`Collections::follow_source`].
 struct Pull<'a> {
