@@ -189,7 +189,7 @@ pub enum CallError {
     EngineCrashed,
     /// This cluster is a standby, or no longer the primary. This attempt recorded nothing.
     #[error(
-        "this cluster is not the primary, so it serves only local reads and views; {}",
+        "this cluster is not the primary, and only the primary can answer this request; {}",
         primary.as_ref().map_or_else(
             || "the primary's address is not known here".into(),
             |url| format!("send the request to {url}")

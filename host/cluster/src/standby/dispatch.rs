@@ -61,8 +61,8 @@ impl Standby {
         let role = self.role();
         if from.is_none() && role.is_unrelated_to(&message.role) {
             return Err(Failure::of(
-                "the two clusters have unrelated data; correct standby.peer, or create the standby \
-                 again with empty data directories and standby.follow=true",
+                "the two clusters have unrelated data; check standby.peer. A cluster follows another only \
+                 if it is created empty with standby.follow=true: first find out which one has the data that you need",
             ));
         }
         match matches!(message.body, Request::Meet) || role.generation == message.role.generation {
@@ -117,6 +117,7 @@ impl Standby {
                 self.read_collections(request, from.is_none()).boxed()
             }
             (Request::Seal(promoter, committed), None) => self.seal(promoter, committed).boxed(),
+            (Request::Compare(last), Some(_)) => self.compare(last).boxed(),
             (Request::Drain, Some(_)) => self.drain().boxed(),
             (Request::Groups, Some(_)) => self.sealed_groups().boxed(),
             (Request::Halt, Some(from)) => self.halt(from).boxed(),
@@ -131,7 +132,8 @@ impl Standby {
             }
             (Request::Seal(..), Some(_))
             | (
-                Request::Drain
+                Request::Compare(_)
+                | Request::Drain
                 | Request::Groups
                 | Request::Halt
                 | Request::Release

@@ -10,7 +10,7 @@ use super::{
     log_copy::{CALL_TIMEOUT, CutLoss},
     meetings::Target,
     messages::{Failure, Follower, Offer, RelayRank, Reply, Request},
-    role::Stance,
+    role::{AHEAD, Role, Stance},
     source::{covers, entries_of},
     state::{Standby, State, Writer, as_ms},
     storage::Progress,
@@ -108,23 +108,26 @@ impl Standby {
         let copied = self.copied_by_all(&committed);
         self.parts.consensus.retain_log(LogReader::Standby, copied.clone());
         let has_cut = self.state.borrow().cut().is_some();
-        let follower =
-            Follower { committed: committed.clone(), is_idle: is_idle && has_cut, copied };
+        let last = self.with_times(committed.clone()).await?;
+        let follower = Follower { last, is_idle: is_idle && has_cut, copied };
         let sent = Instant::now();
-        let Reply::Offer(offer) =
-            self.call_as_writer(source, Request::Cut(follower), CALL_TIMEOUT).await?
-        else {
-            return Err(Failure::unexpected_reply());
+        let offer = match self.call_as_writer(source, Request::Cut(follower), CALL_TIMEOUT).await? {
+            Reply::Offer(offer) => offer,
+            Reply::Differs(_) if has_cut => {
+                self.change_role(writer, Role { is_ahead: true, ..self.role() }).await?;
+                return Err(Failure::of(AHEAD));
+            }
+            Reply::Differs(_) => {
+                return Err(Failure::of(
+                    "this node has entries that the primary has lost; start it with an empty data directory",
+                ));
+            }
+            _ => return Err(Failure::unexpected_reply()),
         };
         let (entries, time, fresh_at) =
             (entries_of(&offer.cut), offer.time, fresh_at(&offer, sent));
         if !covers(&entries, &committed) {
-            return match source {
-                Target::Node(_) => Ok(Pulled::SameCut),
-                Target::Peer => Err(Failure::of(
-                    "this node has entries that the primary has lost; start it with an empty data directory",
-                )),
-            };
+            return Ok(Pulled::SameCut);
         }
         if !self.copy_logs(writer, source, offer, committed.clone(), loss).await? {
             return Ok(Pulled::Stores);
@@ -141,7 +144,10 @@ impl Standby {
 }
 
 fn may_follow(state: &State) -> bool {
-    state.role.stance == Stance::Following && state.has_met && state.promoter().is_none()
+    state.role.stance == Stance::Following
+        && !state.role.is_ahead
+        && state.has_met
+        && state.promoter().is_none()
 }
 
 /// The request was sent before it arrived, so this is never too late.

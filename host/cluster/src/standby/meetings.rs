@@ -7,13 +7,16 @@ use tokio::time::Instant;
 
 use super::{
     messages::{self, Failure, Message, Reply, Request, StandbyRequest},
-    role::{Role, Stance},
+    role::{AHEAD, Role, Stance},
     state::Standby,
 };
 
 const MEETING_INTERVAL: Duration = Duration::from_secs(1);
 /// A starting primary holds requests for so long if the other cluster doesn't respond.
 const MEETING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The lag of a standby at which its primary warns.
+const LAG_REPORTED_MS: u64 = 10_000;
 
 /// Who gets a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,6 +84,7 @@ impl Standby {
             Ok(reply) => {
                 self.learn(&reply).await;
                 let contact = Some((Instant::now(), reply.role.stance.clone()));
+                self.state.send_modify(|state| state.standby_problem = standby_problem(&reply));
                 let problem = match reply.body {
                     // A new node of a standby looks unrelated until it has its cluster's role.
                     Reply::Refused(_) if self.is_new_node() => return,
@@ -120,7 +124,7 @@ impl Standby {
     pub(super) fn message<T>(&self, body: T) -> Message<T> {
         let state = self.state.borrow();
         let mut role: Role = state.role.clone();
-        if matches!(role.stance, Stance::Primary | Stance::Sealed(_)) {
+        if matches!(role.stance, Stance::Primary | Stance::Sealed(..)) {
             role.primary_url.clone_from(&self.parts.options.ingress_url);
         }
         Message { cluster: state.cluster.unwrap_or_default(), role, body }
@@ -198,4 +202,17 @@ impl Standby {
         });
         futures::future::join_all(calls).await.into_iter().collect()
     }
+}
+
+fn standby_problem(reply: &Message<Reply>) -> Option<Failure> {
+    let (Reply::Report(report), Stance::Following) = (&reply.body, &reply.role.stance) else {
+        return None;
+    };
+    let state = match report.lag_ms {
+        _ if reply.role.is_ahead => return Some(Failure::of(AHEAD)),
+        None => "has no complete copy".to_owned(),
+        Some(lag_ms) if lag_ms > LAG_REPORTED_MS => format!("is {} s behind", lag_ms / 1_000),
+        Some(_) => return None,
+    };
+    Some(Failure(format!("a node of the standby {state}; see `stead standby status` there")))
 }

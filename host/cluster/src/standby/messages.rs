@@ -35,6 +35,9 @@ pub type WantedLogs = BTreeMap<PartitionId, (NodeId, EntryId, LogIndex)>;
 /// Encoded entries; `None` if the log doesn't continue there. Partitions for which there was no room are left out.
 pub type LogParts = BTreeMap<PartitionId, Option<Vec<Bytes>>>;
 
+/// The last committed entry of each partition, with its time if the log still has it.
+pub type LastEntries = BTreeMap<PartitionId, (EntryId, Option<TimestampMs>)>;
+
 /// A request. A node passes it on if it names another node of its cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Request {
@@ -58,6 +61,8 @@ pub enum Request {
     Seal(NodeId, Positions),
 
     // Only within a cluster:
+    /// Asks whether the receiver has other entries in the place of these: [`Reply::Differs`].
+    Compare(LastEntries),
     /// Holds new requests, and waits for earlier ones.
     Drain,
     /// Asks a sealed node for its [`Reply::Groups`].
@@ -75,7 +80,7 @@ pub enum Request {
 /// What a follower has.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Follower {
-    pub committed: Positions,
+    pub last: LastEntries,
     /// The entries are a cut, and the previous one was the same.
     pub is_idle: bool,
     /// What the follower and all that follow it have copied.
@@ -88,6 +93,8 @@ pub enum Reply {
     Done,
     Report(Report),
     Offer(Offer),
+    /// Whether the entries of a follower are not in the logs. In place of an offer, they are not.
+    Differs(bool),
     Logs(LogParts),
     /// The id of an export.
     Export(u64),
@@ -152,6 +159,12 @@ pub struct Promoted {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Failure(pub(super) String);
+
+impl Follower {
+    pub fn committed(&self) -> Positions {
+        self.last.iter().map(|(partition, (entry, _))| (*partition, *entry)).collect()
+    }
+}
 
 impl Failure {
     pub(super) fn of(reason: impl ToString) -> Self {

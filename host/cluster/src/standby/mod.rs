@@ -3,6 +3,7 @@
 mod dispatch;
 mod follower;
 mod gate;
+mod history_check;
 mod log_copy;
 mod meetings;
 pub(crate) mod messages;

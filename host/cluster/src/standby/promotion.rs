@@ -12,7 +12,7 @@ use super::{
     log_copy::CutLoss,
     meetings::Target,
     messages::{Failure, Promoted, RelayRank, Reply, Report, Request},
-    role::{Positions, Role, Stance, Takeover},
+    role::{AHEAD, Positions, Role, Stance, Takeover},
     source::{covers, entries_of},
     state::{Standby, Writer, as_ms},
 };
@@ -42,6 +42,9 @@ impl Standby {
     /// If the clusters aren't ready for it, or nodes fail meanwhile.
     pub async fn switch_over(self: &Arc<Self>) -> Result<Promotion, StandbyError> {
         self.check_following().map_err(Failure::refused)?;
+        if self.role().is_ahead {
+            return Err(Failure::of(AHEAD).refused());
+        }
         let (node, _) = self.choose_promoter().await.map_err(Failure::refused)?;
         let promoted = self.promote_on(node, false).await?;
         Ok(describe(node, &promoted))
@@ -52,8 +55,8 @@ impl Standby {
     /// # Errors
     /// If this cluster has no consistent cut, or nodes fail meanwhile.
     pub async fn promote(self: &Arc<Self>, is_dry_run: bool) -> Result<Promotion, StandbyError> {
-        if matches!(self.role().stance, Stance::Sealed(_)) {
-            return self.end_seal(is_dry_run).await;
+        if let Stance::Sealed(_, sealed_at) = self.role().stance {
+            return self.end_seal(sealed_at, is_dry_run).await;
         }
         self.check_following().map_err(Failure::refused)?;
         // Before the lag is measured, so that the loss is never understated.
@@ -76,8 +79,10 @@ impl Standby {
         self.cluster()?;
         Err(Failure::of(match self.role().stance {
             Stance::Following => return Ok(()),
-            Stance::Primary => "this cluster is the primary; send the command to the standby",
-            Stance::Sealed(_) => {
+            Stance::Primary => {
+                "this cluster is the primary already; the command is for the cluster that is to take over"
+            }
+            Stance::Sealed(..) => {
                 "this cluster is sealed, until the standby has completed or given up a switchover"
             }
             Stance::Fenced(_) => {
@@ -91,6 +96,7 @@ impl Standby {
     fn is_primary_reachable(&self) -> bool {
         let state = self.state.borrow();
         state.peer_problem.is_none()
+            && !state.role.is_ahead
             && state.peer.as_ref().is_some_and(|(_, stance)| *stance == Stance::Primary)
     }
 
@@ -272,8 +278,12 @@ impl Standby {
             self.role().generation.ok_or_else(|| Failure::of("there is no primary yet"))?;
         let generation =
             earlier.after_promotion(self.cluster()?, takeover, is_forced, self.parts.clock.now());
-        let role =
-            Role { generation: Some(generation), stance: Stance::Primary, primary_url: None };
+        let role = Role {
+            generation: Some(generation),
+            stance: Stance::Primary,
+            primary_url: None,
+            is_ahead: false,
+        };
         self.change_role(writer, role).await
     }
 
@@ -292,15 +302,20 @@ impl Standby {
         })
     }
 
-    /// Lets a sealed cluster go on, because the standby that has sealed it is lost.
-    async fn end_seal(self: &Arc<Self>, is_dry_run: bool) -> Result<Promotion, StandbyError> {
+    /// Lets a sealed cluster go on, because the standby that has sealed it is lost. That standby may have been
+    /// promoted, and have acknowledged commands since.
+    async fn end_seal(
+        self: &Arc<Self>,
+        sealed_at: TimestampMs,
+        is_dry_run: bool,
+    ) -> Result<Promotion, StandbyError> {
         let started = Instant::now();
         if !is_dry_run {
             let this = Arc::clone(self);
             let ended = tokio::spawn(async move {
                 let writer = this.urgent_writer().await;
                 let role = this.role();
-                if !matches!(role.stance, Stance::Sealed(_)) {
+                if !matches!(role.stance, Stance::Sealed(..)) {
                     return Err(Failure::of("the switchover has ended meanwhile").refused());
                 }
                 let decided = this.become_primary(&writer, role.takeover().cloned(), true).await;
@@ -309,12 +324,10 @@ impl Standby {
             ended.await.map_err(|error| StandbyError::Incomplete(error.to_string()))??;
             self.wait_for_leaders().await?;
         }
-        let promoted = Promoted {
-            lag_ms: 0,
-            missing_nodes: Vec::new(),
-            duration_ms: as_ms(started.elapsed()),
-        };
-        Ok(describe(self.own_id(), &promoted))
+        let lag_ms = self.parts.clock.now().get().saturating_sub(sealed_at.get());
+        let promoted =
+            Promoted { lag_ms, missing_nodes: Vec::new(), duration_ms: as_ms(started.elapsed()) };
+        Ok(Promotion { lost_after: Some(sealed_at), ..describe(self.own_id(), &promoted) })
     }
 
     /// Stops following, so that this node doesn't get ahead of the promoter.

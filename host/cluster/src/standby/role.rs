@@ -5,6 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use stead_model::{ClusterId, EntryId, NodeId, PartitionId, Term, TimestampMs};
 
+/// The problem of both clusters while [`Role::is_ahead`] is set.
+pub const AHEAD: &str = "the standby has entries that the primary has lost, by a recovery or with its disks, and no \
+                         longer follows; promote the standby to continue with its data, or create it again with \
+                         empty data directories";
+
 /// An entry of each partition's log.
 pub type Positions = BTreeMap<PartitionId, EntryId>;
 
@@ -47,8 +52,8 @@ pub struct Takeover {
 pub enum Stance {
     /// Its groups run, and it serves everything.
     Primary,
-    /// Its groups are suspended, until this node of the standby has decided the switchover.
-    Sealed(NodeId),
+    /// Its groups are suspended since this time, until this node of the standby has decided the switchover.
+    Sealed(NodeId, TimestampMs),
     /// Its groups are suspended, and it copies the primary's logs.
     Following,
     /// Its groups run, so that the events behind these entries can be read. It refuses commands.
@@ -66,6 +71,8 @@ pub struct Role {
     pub stance: Stance,
     /// Where callers reach the generation's primary.
     pub primary_url: Option<String>,
+    /// This standby has entries that its primary has lost. It keeps them, until an operator decides.
+    pub is_ahead: bool,
 }
 
 /// What a change of the role depends on, besides the roles.
@@ -102,7 +109,7 @@ impl Stance {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Primary => "the primary",
-            Self::Sealed(_) => "sealed for a switchover",
+            Self::Sealed(..) => "sealed for a switchover",
             Self::Following => "a standby",
             Self::Fenced(_) => "fenced",
             Self::Diverged => "ahead of its promoted cluster",
@@ -121,12 +128,17 @@ impl Role {
             last_forced: 0,
             takeover: None,
         };
-        Self { generation: Some(generation), stance: Stance::Primary, primary_url: None }
+        Self {
+            generation: Some(generation),
+            stance: Stance::Primary,
+            primary_url: None,
+            is_ahead: false,
+        }
     }
 
     /// The role in a new standby.
     pub fn new_standby() -> Self {
-        Self { generation: None, stance: Stance::Following, primary_url: None }
+        Self { generation: None, stance: Stance::Following, primary_url: None, is_ahead: false }
     }
 
     /// Whether this is [`Self::first`]. A new node of any cluster has that role until it hears of another.
@@ -184,10 +196,13 @@ impl Role {
             return None;
         }
         match (&self.stance, &heard.stance) {
-            (Stance::Primary, Stance::Sealed(_)) if is_own_cluster => {
+            (Stance::Primary, Stance::Sealed(..)) if is_own_cluster => {
                 Some(RoleChange::To(Self { stance: heard.stance.clone(), ..self.clone() }))
             }
-            (Stance::Primary | Stance::Sealed(_) | Stance::Diverged, _) => None,
+            (Stance::Primary | Stance::Sealed(..) | Stance::Diverged, _) => None,
+            (Stance::Following, _) if is_own_cluster && heard.is_ahead && !self.is_ahead => {
+                Some(RoleChange::To(Self { is_ahead: true, ..self.clone() }))
+            }
             // Only the primary knows its URL for sure.
             (_, other) => {
                 let is_better = *other == Stance::Primary || self.primary_url.is_none();
@@ -219,12 +234,12 @@ impl Role {
         let has_own_entries = !sealed.contains(&self.number().unwrap_or_default());
         match &self.stance {
             Stance::Fenced(_) => self.stance.clone(),
-            Stance::Primary | Stance::Sealed(_) if has_own_entries && !is_empty => {
+            Stance::Primary | Stance::Sealed(..) if has_own_entries && !is_empty => {
                 // The logs part at the later takeover. It is this cluster's own if the other one ended its seal by force.
                 let fork = takeover.into_iter().chain(self.takeover()).max_by_key(|fork| fork.term);
                 Stance::Fenced(fork.map(|fork| fork.base.clone()).unwrap_or_default())
             }
-            Stance::Primary | Stance::Sealed(_) | Stance::Following | Stance::Diverged => {
+            Stance::Primary | Stance::Sealed(..) | Stance::Following | Stance::Diverged => {
                 Stance::Following
             }
         }
@@ -268,6 +283,7 @@ mod tests {
                 stance: own.stance_in(&generation, &Listener { cluster, committed }),
                 generation: Some(generation),
                 primary_url,
+                is_ahead: false,
             },
         }
     }
@@ -292,7 +308,7 @@ mod tests {
     }
 
     fn sealed() -> Role {
-        Role { stance: Stance::Sealed(NodeId(1)), ..Role::first(A) }
+        Role { stance: Stance::Sealed(NodeId(1), TimestampMs(900)), ..Role::first(A) }
     }
 
     #[test]

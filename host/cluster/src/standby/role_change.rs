@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::{
     gate::Access,
     messages::Failure,
-    role::{Listener, Positions, Role, RoleChange, Stance, Takeover},
+    role::{AHEAD, Listener, Positions, Role, RoleChange, Stance, Takeover},
     state::{Standby, Writer},
     storage::{Progress, StoredRole},
 };
@@ -75,10 +75,11 @@ impl Standby {
             Some(RoleChange::Generation(generation, primary_url)) => {
                 let listener = Listener { cluster, committed: self.committed()? };
                 let stance = own.stance_in(&generation, &listener);
-                Some(Role { generation: Some(generation), stance, primary_url })
+                let is_ahead = own.is_ahead && stance == Stance::Following;
+                Some(Role { generation: Some(generation), stance, primary_url, is_ahead })
             }
             // A promoter that has restarted, or missed a late seal, has not decided for the switchover.
-            None if heard.stance == Stance::Sealed(self.own_id())
+            None if matches!(heard.stance, Stance::Sealed(promoter, _) if promoter == self.own_id())
                 && heard.generation == own.generation
                 && own.stance == Stance::Following
                 && self.state.borrow().promoter() != Some(self.own_id()) =>
@@ -97,6 +98,9 @@ impl Standby {
         if (&role.stance, role.number()) != (&before.role.stance, before.role.number()) {
             let stance = role.stance.name();
             tracing::info!(stance, generation = role.number(), "this node's role has changed");
+        }
+        if role.is_ahead && !before.role.is_ahead {
+            tracing::error!("{AHEAD}");
         }
         self.state.send_modify(|state| {
             if role.number() != state.role.number() {
@@ -166,7 +170,7 @@ impl Standby {
             (Stance::Primary | Stance::Fenced(_), _) => {
                 consensus.resume(Term(0)).await.map_err(Failure::of)
             }
-            (Stance::Sealed(_) | Stance::Following | Stance::Diverged, _) => {
+            (Stance::Sealed(..) | Stance::Following | Stance::Diverged, _) => {
                 consensus.suspend().await;
                 state.cut().inspect(|cut| self.commit(cut));
                 Ok(())
@@ -213,7 +217,7 @@ impl Standby {
                     if state.is_drained { closed } else { open },
                 ),
                 Stance::Primary => (Access::Open, Sending::All, open),
-                Stance::Sealed(_) => (Access::Sealed, Sending::Dropped, closed),
+                Stance::Sealed(..) => (Access::Sealed, Sending::Dropped, closed),
                 Stance::Following => {
                     (elsewhere(true), Sending::Dropped, CollectionsRole::Following)
                 }

@@ -35,17 +35,17 @@ impl Standby {
         if self.parts.consensus.is_single_node() {
             return Err(Failure::of("a switchover needs a primary with cluster.enabled=true"));
         }
-        let (role, sealed) = (self.role(), Stance::Sealed(promoter));
+        let (role, sealed) = (self.role(), Stance::Sealed(promoter, self.parts.clock.now()));
         if role.stance == Stance::Primary {
             for (node, drained) in self.call_all(&Request::Drain, STEP_TIMEOUT).await {
                 drained.map_err(|error| {
                     Failure(format!("node {} of the primary: {error}", node.short()))
                 })?;
             }
-            self.hear(self.cluster()?, &Role { stance: sealed.clone(), ..role }).await?;
+            self.hear(self.cluster()?, &Role { stance: sealed, ..role }).await?;
         }
         let stance = self.role().stance;
-        if stance != sealed {
+        if !matches!(stance, Stance::Sealed(by, _) if by == promoter) {
             return Err(Failure(format!("the other cluster is {}", stance.name())));
         }
         // The request has this node's role, so its receivers are sealed before they reply.
@@ -100,7 +100,7 @@ impl Standby {
     pub(super) async fn sealed_groups(&self) -> Result<Reply, Failure> {
         // Waits for a change of the role that another request has begun.
         let _writer = self.writer().await;
-        let Stance::Sealed(promoter) = self.role().stance else {
+        let Stance::Sealed(promoter, _) = self.role().stance else {
             return Err(Failure::of("the node is not sealed"));
         };
         let (consensus, mut groups) = (&self.parts.consensus, Groups::new());

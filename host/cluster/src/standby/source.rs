@@ -39,14 +39,15 @@ impl Standby {
         if role.stance != Stance::Primary {
             return Err(Failure(format!("the other cluster is {}", role.stance.name())));
         }
-        self.check_partitions(&follower.committed)?;
+        let committed = follower.committed();
+        self.check_partitions(&committed)?;
         let nodes = ClusterCut { rpc: &parts.rpc, reader: LogReader::Standby };
         let time = parts.clock.now();
         let unchanged = match follower.is_idle {
             true => Some(nodes.commits(parts.liveness.alive()).await),
             false => None,
         };
-        let cut = match unchanged.filter(|cut| entries_of(cut) == follower.committed) {
+        let cut = match unchanged.filter(|cut| entries_of(cut) == committed) {
             Some(cut) => cut,
             None if PlantedBug::StandbyIgnoresCuts.is_in(parts.planted_bug) => {
                 self.commits_one_by_one(&nodes).await?
@@ -56,7 +57,13 @@ impl Standby {
                 .await
                 .map_err(Failure::of)?,
         };
-        let logs = self.read_logs(wanted(&cut, &follower.committed)).await?;
+        let (is_lacking, logs) = tokio::try_join!(
+            self.lacks_entries(&cut, &follower.last),
+            self.read_logs(wanted(&cut, &committed))
+        )?;
+        if is_lacking {
+            return Ok(Reply::Differs(true));
+        }
         let level = parts.level.report().cluster;
         Ok(Reply::Offer(Offer { cut, fresh_after_us: Some(0), time, level, logs }))
     }
@@ -79,6 +86,7 @@ impl Standby {
         follower: Follower,
         from: NodeId,
     ) -> Result<Reply, Failure> {
+        let committed = follower.committed();
         let (arrived, mut changes) = (Instant::now(), self.state.subscribe());
         self.state.send_modify(|state| {
             state.followers.retain(|_, (_, at)| at.elapsed() < FOLLOWER_ABSENCE_MAX);
@@ -89,9 +97,7 @@ impl Standby {
         let newer = changes.wait_for(|state| {
             is_halted
                 || state.fresh_at != fresh_at
-                || state.cut().is_some_and(|cut| {
-                    *cut != follower.committed && covers(cut, &follower.committed)
-                })
+                || state.cut().is_some_and(|cut| *cut != committed && covers(cut, &committed))
         });
         let _ = timeout(NEXT_CUT_TIMEOUT, newer).await.is_ok();
         let state = self.state.borrow().clone();
@@ -102,7 +108,7 @@ impl Standby {
             .into_iter()
             .map(|(partition, entry)| (partition, (self.own_id(), entry)))
             .collect();
-        let logs = self.read_logs(wanted(&cut, &follower.committed)).await?;
+        let logs = self.read_logs(wanted(&cut, &committed)).await?;
         let as_us = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
         let fresh_after_us = state.fresh_at.map(|fresh_at| {
             as_us(fresh_at.saturating_duration_since(arrived))
@@ -120,7 +126,8 @@ impl Standby {
         let least = |(partition, entry): (&PartitionId, &EntryId)| {
             let copied =
                 others.iter().map(|copied| copied.get(partition).copied().unwrap_or_default());
-            (*partition, copied.fold(entry.index, LogIndex::min))
+            // The last copied entry stays, too, so that it can be compared.
+            (*partition, copied.fold(LogIndex(entry.index.get().saturating_sub(1)), LogIndex::min))
         };
         own.iter().map(least).collect()
     }
@@ -163,7 +170,7 @@ impl Standby {
     async fn read_own_logs(&self, wanted: WantedLogs) -> Result<LogParts, Failure> {
         let (journal, count) = (self.parts.consensus.journal().clone(), self.parts.count);
         // The end of a sealed log may not be committed yet. It becomes so with the promotion.
-        let is_sealed = matches!(self.role().stance, Stance::Sealed(_));
+        let is_sealed = matches!(self.role().stance, Stance::Sealed(..));
         let read = run_blocking(move || {
             let (mut parts, mut left) = (LogParts::new(), READ_BYTES);
             for (partition, (_, mut after, through)) in wanted {

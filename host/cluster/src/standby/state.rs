@@ -20,7 +20,7 @@ use tokio::{
 use super::{
     gate::Gate,
     messages::{Failure, RelayRank, Report},
-    role::{Positions, Role, Stance},
+    role::{AHEAD, Positions, Role, Stance},
     storage::{Progress, RoleStorage},
 };
 use crate::{
@@ -99,6 +99,8 @@ pub(super) struct State {
     pub peer: Option<(Instant, Stance)>,
     pub peer_problem: Option<Failure>,
     pub follow_problem: Option<Failure>,
+    /// On a primary: why its standby doesn't protect it.
+    pub standby_problem: Option<Failure>,
     /// The ranks of the nodes at the last meeting.
     pub ranks: BTreeMap<NodeId, RelayRank>,
     /// What the nodes that follow this one have copied, and when they said so.
@@ -132,6 +134,7 @@ impl Standby {
             peer: None,
             peer_problem: None,
             follow_problem: None,
+            standby_problem: None,
             ranks: BTreeMap::new(),
             followers: BTreeMap::new(),
         };
@@ -146,7 +149,7 @@ impl Standby {
         let state = self.state.borrow().clone();
         let (role, diverged_after) = match &state.role.stance {
             Stance::Primary => (ClusterRole::Primary, Positions::new()),
-            Stance::Sealed(_) => (ClusterRole::Sealed, Positions::new()),
+            Stance::Sealed(..) => (ClusterRole::Sealed, Positions::new()),
             Stance::Following => (ClusterRole::Standby, Positions::new()),
             Stance::Fenced(fork) => (ClusterRole::Fenced, fork.clone()),
             Stance::Diverged => (ClusterRole::Fenced, self.base(&state.role)),
@@ -157,7 +160,10 @@ impl Standby {
             .map(|(partition, entry)| {
                 (partition.get(), FeedPosition { entry, number: u32::MAX }.to_string())
             });
+        let ahead = state.role.is_ahead.then(|| AHEAD.to_owned());
         let failure = state.follow_problem.as_ref().or(state.peer_problem.as_ref());
+        let failure =
+            failure.or(state.standby_problem.as_ref().filter(|_| role == ClusterRole::Primary));
         StandbyStatus {
             role,
             promoted_at: state.role.takeover().map(|takeover| takeover.at),
@@ -169,7 +175,7 @@ impl Standby {
             lag_ms: self.lag(&state).map(as_ms),
             peer_contact_ms: state.peer.as_ref().map(|(at, _)| as_ms(at.elapsed())),
             diverged_after: diverged_after.collect(),
-            problem: failure.map(Failure::to_string).or_else(|| self.problem()),
+            problem: ahead.or(failure.map(Failure::to_string)).or_else(|| self.problem()),
         }
     }
 
@@ -207,7 +213,7 @@ impl Standby {
                  empty data directory"
                     .into(),
             ),
-            Stance::Primary | Stance::Sealed(_) | Stance::Following | Stance::Fenced(_) => None,
+            Stance::Primary | Stance::Sealed(..) | Stance::Following | Stance::Fenced(_) => None,
         }
     }
 
@@ -248,7 +254,9 @@ impl Standby {
     }
 
     pub(super) fn cluster(&self) -> Result<ClusterId, Failure> {
-        self.state.borrow().cluster.ok_or_else(|| Failure::of("the node is in no cluster yet"))
+        self.state.borrow().cluster.ok_or_else(|| {
+            Failure::of("the called node is in no cluster yet; see `stead cluster create`")
+        })
     }
 
     /// The last committed entry of each partition.

@@ -1,6 +1,6 @@
 //! A standby copies its primary, serves reads, sends nothing, and says why it can't follow.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use http::Method;
 use serde_json::{Value, json};
@@ -243,6 +243,47 @@ async fn standby_says_why_it_cannot_follow() {
     recorder::fill(pair.eu.node(0), "recorder/a", 1, false).await;
     expect_count(&pair.us, 4).await;
     wait_status(&pair.us, "the problem has ended", |status| status.problem.is_none()).await;
+}
+
+/// Older disks use the terms and indexes of the lost entries again.
+#[tokio::test(flavor = "multi_thread")]
+async fn standby_keeps_what_its_primary_has_lost() {
+    let fixture = Fixture::new();
+    let mut pair = Pair::start(fixture.path(), 1, 1).await;
+    recorder::deploy(pair.eu.node(0), json!({})).await;
+    recorder::fill(pair.eu.node(0), "recorder/a", 3, false).await;
+    let (data, older) = (fixture.path().join("eu"), fixture.path().join("older"));
+    let copy = |from: &Path, to: &Path| {
+        let copied = std::process::Command::new("cp").arg("-aT").args([from, to]).status();
+        assert!(copied.expect("cp runs").success());
+    };
+    pair.eu.kill(0);
+    copy(&data, &older);
+    pair.eu.restart(0).await;
+    recorder::fill(pair.eu.node(0), "recorder/a", 2, false).await;
+    expect_count(&pair.us, 5).await;
+
+    // The primary gets ahead again before the standby can notice anything.
+    pair.proxies.set_cut(true);
+    pair.eu.kill(0);
+    std::fs::remove_dir_all(&data).expect("removed");
+    copy(&older, &data);
+    pair.eu.restart(0).await;
+    for _ in 0..9 {
+        recorder::fill(pair.eu.node(0), "recorder/a", 1, false).await;
+    }
+    pair.proxies.set_cut(false);
+    expect_problem(&pair.us, "entries that the primary has lost").await;
+    expect_problem(&pair.eu, "entries that the primary has lost").await;
+
+    pair.us.kill(0);
+    pair.us.restart(0).await;
+    assert_eq!(stead(pair.us.node(0), &["standby", "switchover"]).await.exit, 1);
+    expect_count(&pair.us, 5).await;
+    let promote = ["standby", "promote", "--i-accept-data-loss"];
+    assert_eq!(stead(pair.us.node(0), &promote).await.exit, 0);
+    wait_status(&pair.eu, "it is fenced", |status| status.role == ClusterRole::Fenced).await;
+    expect_count(&pair.us, 5).await;
 }
 
 async fn expect_problem(standby: &Cluster, text: &str) {

@@ -49,7 +49,7 @@ fn advice(role: ClusterRole) -> Option<&'static str> {
     match role {
         ClusterRole::Primary | ClusterRole::Standby => None,
         ClusterRole::Sealed => Some(
-            "this cluster accepts no commands; if that lasts, repeat `stead standby switchover` on the other cluster",
+            "this cluster accepts no commands; if that lasts, restore the link to the other cluster, which decides the switchover",
         ),
         ClusterRole::Fenced => Some(
             "the other cluster was promoted; save the events that it lacks with `stead standby export`, then start \

@@ -10,7 +10,7 @@ use crate::client_flags::ClientFlags;
 /// Make this standby the primary, and the primary its standby. Nothing is lost.
 ///
 /// Call a node of the standby. Commands pause meanwhile, and the old primary then redirects
-/// its callers. If a switchover is interrupted, repeat the command.
+/// its callers. If the command is interrupted, `stead standby status` shows the result.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
