@@ -279,11 +279,12 @@ async fn standby_keeps_what_its_primary_has_lost() {
     pair.us.kill(0);
     pair.us.restart(0).await;
     assert_eq!(stead(pair.us.node(0), &["standby", "switchover"]).await.exit, 1);
-    expect_count(&pair.us, 5).await;
+    let node = pair.us.node(0);
+    node.wait_until("it has all events", async || recorded(node).await == Some(5)).await;
     let promote = ["standby", "promote", "--i-accept-data-loss"];
     assert_eq!(stead(pair.us.node(0), &promote).await.exit, 0);
     wait_status(&pair.eu, "it is fenced", |status| status.role == ClusterRole::Fenced).await;
-    expect_count(&pair.us, 5).await;
+    assert_eq!(recorded(node).await, Some(5));
 }
 
 async fn expect_problem(standby: &Cluster, text: &str) {
