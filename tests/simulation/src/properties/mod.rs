@@ -250,7 +250,8 @@ impl Properties {
     pub fn observe(&mut self, machine: MachineId, observation: &Observation<'_>) {
         // The machine may change its history while it has the request.
         let is_for_both = matches!(observation, Observation::Started { .. });
-        let is_abandoned = self.is_abandoned(machine);
+        let is_abandoned =
+            self.is_abandoned(machine) && !self.was_read_from_survivor(machine, observation);
         let abandoned = self.abandoned.as_mut().filter(|_| is_abandoned || is_for_both);
         let abandoned = abandoned.map(|(history, _)| history);
         let surviving = (!is_abandoned || is_for_both).then_some(&mut self.surviving);
@@ -263,6 +264,21 @@ impl Properties {
                 self.violation.get_or_insert((property.name(), violation));
             }
         }
+    }
+
+    /// A node that was ahead of its promoted cluster passes local reads on to the others. Their answers fit the
+    /// surviving history.
+    fn was_read_from_survivor(
+        &mut self,
+        machine: MachineId,
+        observation: &Observation<'_>,
+    ) -> bool {
+        let is_survivor = |other| {
+            self.layout.site_of(other) == self.layout.site_of(machine) && !self.is_abandoned(other)
+        };
+        matches!(observation, Observation::ReadLocally { .. })
+            && (0..self.layout.machine_count()).any(is_survivor)
+            && self.surviving.iter_mut().all(|property| property.check(observation).is_ok())
     }
 
     /// Reports the violation of a property that is checked elsewhere.

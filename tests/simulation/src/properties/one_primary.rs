@@ -1,10 +1,10 @@
 //! In one history, one cluster acknowledges commands, until the operator promotes the other. A node that knows of
-//! another primary acknowledges none, and a fenced cluster commits no outcomes, not even for its own effects.
+//! another primary acknowledges none, and a fenced cluster commits no new outcomes, not even for its own effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use stead_api::ClusterRole;
-use stead_model::Item;
+use stead_model::{EntryId, Item, PartitionId};
 
 use super::{Observation, Property};
 use crate::layout::{Layout, MachineId, Site};
@@ -18,12 +18,14 @@ pub(super) struct OnePrimary {
     /// Since when each node has known of another primary.
     deposed_at: BTreeMap<MachineId, u64>,
     is_fenced: bool,
+    /// The entries from before the fence. A new leader commits them, because they may have been acknowledged.
+    earlier: BTreeSet<(PartitionId, EntryId)>,
 }
 
 impl OnePrimary {
     pub fn new(layout: Layout) -> Self {
-        let (serving, requested, deposed_at, is_fenced) = Default::default();
-        Self { layout, serving, requested, deposed_at, is_fenced }
+        let (serving, requested, deposed_at, is_fenced, earlier) = Default::default();
+        Self { layout, serving, requested, deposed_at, is_fenced, earlier }
     }
 
     fn acknowledge(&mut self, machine: MachineId, sent_at: u64, at: u64) -> Result<(), String> {
@@ -58,8 +60,12 @@ impl Property for OnePrimary {
             }
             Observation::Role { machine, .. } => _ = self.deposed_at.remove(machine),
             Observation::Fenced => self.is_fenced = true,
+            Observation::Logged { entry, .. } if !self.is_fenced => {
+                self.earlier.insert((entry.partition, entry.id()));
+            }
             Observation::Committed { entry } if self.is_fenced => {
-                if let Some((outcome, _)) = Item::outcomes(&entry.items).next() {
+                let is_new = !self.earlier.contains(&(entry.partition, entry.id()));
+                if let Some((outcome, _)) = Item::outcomes(&entry.items).next().filter(|_| is_new) {
                     return Err(format!("the fenced cluster has committed {outcome:?}"));
                 }
             }
