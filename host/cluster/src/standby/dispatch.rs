@@ -8,6 +8,7 @@ use stead_model::{FormatLevel, NodeId};
 
 use super::{
     messages::{self, Failure, Message, Reply, Request},
+    role::Role,
     state::Standby,
 };
 use crate::rpc::client::needs_level;
@@ -55,9 +56,12 @@ impl Standby {
             if message.cluster == cluster {
                 return Err(Failure::of("standby.peer names a node of the same cluster"));
             }
-            self.check_first_role().await?;
+            self.check_first_role(&message.role).await?;
         }
-        self.hear(message.cluster, &message.role).await?;
+        // A new standby takes its history only from a reply, for which the other node has checked its own role.
+        if from.is_some() || self.role().generation.is_some() {
+            self.hear(message.cluster, &message.role).await?;
+        }
         let role = self.role();
         if from.is_none() && role.is_unrelated_to(&message.role) {
             return Err(Failure::of(
@@ -72,7 +76,7 @@ impl Standby {
     }
 
     /// A new node takes its cluster for a first primary. It must not tell that to the other cluster if it is wrong.
-    async fn check_first_role(self: &Arc<Self>) -> Result<(), Failure> {
+    async fn check_first_role(self: &Arc<Self>, sender: &Role) -> Result<(), Failure> {
         if !self.role().is_first() {
             return Ok(());
         }
@@ -83,10 +87,12 @@ impl Standby {
                 false => "the node is still joining its cluster".into(),
             }));
         }
-        if !self.state.borrow().has_met {
-            self.meet_own_cluster().await;
-            if self.parts.options.link.is_none() {
-                self.state.send_modify(|state| state.has_met = true);
+        if sender.generation.is_none() {
+            // The leader of the metadata has been in the cluster for long enough to know its role.
+            let leader = self.parts.consensus.leader(self.parts.count.metadata());
+            let met = self.meet_own_cluster().await;
+            if !leader.is_some_and(|leader| leader == self.own_id() || met.contains(&leader)) {
+                return Err(Failure::of("the node can't reach the leader of its metadata"));
             }
         }
         Ok(())

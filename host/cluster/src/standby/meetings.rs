@@ -60,7 +60,8 @@ impl Standby {
         tokio::join!(self.meet_own_cluster(), self.meet_peer());
     }
 
-    pub(super) async fn meet_own_cluster(self: &Arc<Self>) {
+    /// Returns the nodes that have replied.
+    pub(super) async fn meet_own_cluster(self: &Arc<Self>) -> Vec<NodeId> {
         let halt = self.state.borrow().halt;
         let meetings = self.parts.liveness.alive_peers().into_iter().map(|node| async move {
             let reply = self.send(Target::Node(node), Request::Meet, MEETING_TIMEOUT).await.ok()?;
@@ -72,8 +73,11 @@ impl Standby {
             }
             Some((node, report.rank))
         });
-        let ranks = futures::future::join_all(meetings).await.into_iter().flatten().collect();
+        let ranks: BTreeMap<_, _> =
+            futures::future::join_all(meetings).await.into_iter().flatten().collect();
+        let met = ranks.keys().copied().collect();
         self.state.send_modify(|state| state.ranks = ranks);
+        met
     }
 
     async fn meet_peer(self: &Arc<Self>) {
