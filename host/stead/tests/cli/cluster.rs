@@ -154,7 +154,10 @@ fn cluster_status_says_what_happens_to_lost_replicas() {
     let few = response(&gone, &json!({"replicas-configured": 2}));
     let enough = response(&gone, &json!({"replicas-configured": 1}));
     let given_up = json!({"liveness": "unreachable", "removed": true, "voter-count": 7});
-    let node = FakeNode::new([few, enough, response(&given_up, &json!({}))]);
+    // The command asks for the cluster's role, too.
+    let role = || FakeResponse::json(200, &json!({"role": "primary", "diverged-after": {}}));
+    let node =
+        FakeNode::new([few, role(), enough, role(), response(&given_up, &json!({})), role()]);
     let output = node.run(&["cluster", "status"]);
     let warning = "node ab222222 is unreachable since 1970-01-01T00:00:00.005Z; it has 7 replicas";
     assert!(output.stderr.contains(warning), "{}", output.stderr);
