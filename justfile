@@ -61,6 +61,12 @@ upgrade *revision:
 languages:
     bash tests/languages.sh
 
+# Test the connectors against real servers: `just connectors --long`, `just connectors kafka --scenario faults`
+[group("long runs")]
+connectors *arguments:
+    cargo build --release --locked --package stead --package stead-connect --bins
+    STEAD_BINARY="${CARGO_TARGET_DIR:-target}/release/stead" bash tests/connectors/run.sh "$@"
+
 # Run scenarios on Kubernetes; needs root: `just kubernetes rollout scale-down`
 [group("long runs")]
 kubernetes *scenarios:
@@ -70,6 +76,11 @@ kubernetes *scenarios:
 [group("benchmarks")]
 bench *names:
     bash benchmarks/run.sh "$@"
+
+# Measure batches and connectors, or some: `just bench-connectors batches kafka`
+[group("benchmarks")]
+bench-connectors *names:
+    bash benchmarks/connectors/run.sh "$@"
 
 # Compare the throughput with that of an earlier revision
 [group("benchmarks")]

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the linters on all new files, and the type checkers on the new files that aren't tests.
+# Runs the linters on all new files, and the type checkers on the new files that aren't tests or are in tests/connectors.
 #
 #     bash tests/lint.sh            # all new files
 #     bash tests/lint.sh FILE...    # these files, named from the repository's root
@@ -86,8 +86,7 @@ without_exempt() {
         END { exit found }' "$exempt" - <<<"$output"
 }
 
-# Scripts in different directories may have the same name, so mypy gets one file at a time.
-mypy_file() { mypy --config-file tests/lint/mypy.ini --cache-dir "$tools/mypy" --no-error-summary "$1"; }
+mypy_files() { mypy --config-file tests/lint/mypy.ini --cache-dir "$tools/mypy" --no-error-summary "$@"; }
 
 tsc_files() {
     node - "$tools/tsconfig.json" "$@" <<'END'
@@ -134,7 +133,9 @@ new_files >"$scratch/new"
 javascript='\.[cm]?[jt]s$'
 { named '\.sh$'; cat "$scratch/scripts"; } | check shellcheck shellcheck --external-sources
 named '\.pyi?$' | check ruff ruff check --quiet --no-cache --config tests/lint/ruff.toml
-sources '\.pyi?$' | check mypy each mypy_file
+# Scripts in different directories may have the same name, so mypy gets one file at a time.
+sources '\.pyi?$' | check mypy each mypy_files
+named '^tests/connectors/.*\.py$' | check "mypy of tests/connectors" mypy_files
 named "$javascript" | check eslint eslint --max-warnings 0 --config "$tools/eslint.config.mjs"
 sources "$javascript" | check tsc tsc_files
 named '\.go$' | check "go vet" each vet_file

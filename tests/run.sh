@@ -6,14 +6,15 @@
 #
 # Installs what it needs besides Rust: two compilation targets, cargo-component (once; about three
 # minutes on two cores), Python packages that check deploy/, the compilers and clients of
-# tools.sh, the linters of lint.sh, and Debian packages for network namespaces. The latter need root, and
-# so do the tests of cut networks and on Kubernetes. STEAD_NO_NAMESPACES=1 skips them.
+# tools.sh, the linters of lint.sh, the servers of connectors/tools.sh, and Debian packages for the build of
+# librdkafka and for network namespaces. Debian's packages need root, and so do the tests of cut networks and
+# on Kubernetes. STEAD_NO_NAMESPACES=1 skips those tests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
 unset RUSTFLAGS # It would override the flags in .cargo/config.toml.
 
-all_parts=(format lints docs manifests dependencies tests simulation packages kubernetes)
+all_parts=(format lints docs manifests dependencies tests connectors simulation packages kubernetes)
 for part; do
     [[ $part != *' '* && " ${all_parts[*]} " == *" $part "* ]] ||
         { echo "tests/run.sh: unknown part '$part'; the parts are: ${all_parts[*]}" >&2; exit 2; }
@@ -60,6 +61,7 @@ cargo_component() {
 # These mostly wait for downloads, so they run during the build. They run one after the other, because they share apt and Helm.
 tools() {
     if wants dependencies tests packages; then bash tests/tools.sh; fi
+    if wants connectors; then bash tests/connectors/run.sh --install; fi
     if wants kubernetes && has_namespaces; then bash tests/kubernetes/tools.sh; fi
     if wants manifests; then bash tests/manifests.sh; fi
 }
@@ -81,7 +83,8 @@ cpu_bound_tests() {
 }
 
 step "tools"
-if wants lints tests simulation kubernetes; then rustup target add wasm32-wasip2 wasm32-wasip1; fi
+if wants lints docs tests connectors simulation packages kubernetes; then bash tests/tools.sh build; fi
+if wants lints tests connectors simulation kubernetes; then rustup target add wasm32-wasip2 wasm32-wasip1; fi
 if wants tests; then start cargo-component 5 cargo_component; fi
 has() { for program; do command -v "$program" >/dev/null || return 1; done; }
 if wants tests packages kubernetes; then
@@ -122,7 +125,7 @@ if wants docs; then
     RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked
 fi
 
-if wants tests simulation packages kubernetes; then
+if wants tests connectors simulation packages kubernetes; then
     step "build"
     workspace_tests --no-run
 fi
@@ -153,6 +156,12 @@ if wants tests; then
     (cd samples && cargo test --locked)
 fi
 
+if wants connectors; then
+    step "connectors"
+    PYTHONPATH=tests target/connectors/bin/python -m unittest --quiet connectors.test_records
+    STEAD_BINARY=${CARGO_TARGET_DIR:-target}/debug/stead bash tests/connectors/run.sh
+fi
+
 if wants packages && has_namespaces; then
     step "packages"
     STEAD_BINARY=${CARGO_TARGET_DIR:-target}/debug/stead bash tests/packages.sh
@@ -163,7 +172,7 @@ if wants kubernetes; then
     STEAD_BINARY=${CARGO_TARGET_DIR:-target}/debug/stead bash tests/kubernetes/run.sh
 fi
 
-# Last, so that these tests also use the cores that the two parts above leave idle.
+# Last, so that these tests also use the cores that the three parts above leave idle.
 if wants simulation; then
     step "simulation and power loss"
     finish cpu-bound-tests 60

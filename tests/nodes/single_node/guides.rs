@@ -24,8 +24,9 @@ use super::{
 };
 
 /// The pages and directories with indented commands. These install or build Stead, run tests or benchmarks, or need
-/// Kubernetes or several regions.
-const NOT_RUN: [&str; 7] = [
+/// Kubernetes, several regions or another system's server.
+const NOT_RUN: [&str; 8] = [
+    "docs/connectors",
     "docs/internals",
     "docs/operating/handover.md",
     "docs/operating/kubernetes.md",

@@ -1,0 +1,1 @@
+"""Tests of `stead-connect` against real servers. README.md describes them."""
