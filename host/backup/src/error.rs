@@ -1,11 +1,13 @@
 //! Why a backup can't be written or read.
 
+use stead_storage::LocationError;
+
 /// Why a backup can't be written or read. Earlier restore points are unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The location is invalid.
-    #[error("expected a directory or s3://BUCKET/PREFIX: {0}")]
-    Location(String),
+    #[error(transparent)]
+    Location(LocationError),
     /// The directory or the object storage has failed.
     #[error(transparent)]
     Storage(#[from] object_store::Error),
@@ -42,4 +44,13 @@ pub enum BackupError {
         "the nodes deleted their log while the stores were copied; raise journal.log-retention-size and journal.log-retention-age"
     )]
     LogPurged,
+}
+
+impl From<LocationError> for BackupError {
+    fn from(error: LocationError) -> Self {
+        match error {
+            LocationError::Storage(error) => Self::Storage(error),
+            LocationError::Invalid(_) | LocationError::Directory(_) => Self::Location(error),
+        }
+    }
 }

@@ -21,7 +21,6 @@ mod replica_reader;
 mod repository;
 mod restore_point;
 mod retention;
-mod s3;
 mod writer;
 
 pub use collections_copy::CollectionsCopy;

@@ -6,19 +6,20 @@
 use std::{
     cell::Cell,
     collections::{BTreeMap, BTreeSet},
+    time::Duration,
 };
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use object_store::{ObjectStore, ObjectStoreExt as _, local::LocalFileSystem, prefix::PrefixStore};
+use object_store::{ObjectStore, ObjectStoreExt as _};
 use serde::{Serialize, de::DeserializeOwned};
 use stead_auth::{Cipher, KeyPurpose, Secret};
+use stead_storage::{Location, OBJECT_BYTES_MAX};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::{
-    error::BackupError,
-    s3::{self, OBJECT_BYTES_MAX},
-};
+use crate::error::BackupError;
 
+/// How long a request is repeated, for example while S3 throttles a new prefix.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(270);
 const CONCURRENT_READS: usize = 8;
 const PLAIN: u8 = 1;
 const ENCRYPTED: u8 = 2;
@@ -37,41 +38,13 @@ pub struct Repository {
 impl Repository {
     /// Opens a directory, or `s3://BUCKET/PREFIX`.
     pub fn open(location: &str, key: Option<&Secret>) -> Result<Self, BackupError> {
-        let invalid = |reason: &dyn ToString| BackupError::Location(reason.to_string());
-        let mut ignored = Vec::new();
-        let store: Box<dyn ObjectStore> = match location.split_once("://") {
-            Some(("s3", rest)) => {
-                let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-                if bucket.is_empty()
-                    || !bucket
-                        .bytes()
-                        .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
-                {
-                    return Err(invalid(&"the bucket's name is invalid"));
-                }
-                ignored = s3::ignored_variables();
-                Box::new(PrefixStore::new(s3::open(bucket)?, prefix))
-            }
-            Some(_) => return Err(invalid(&"the scheme is unknown")),
-            None if location.starts_with("s3:") => return Err(invalid(&"a slash is missing")),
-            None => {
-                std::fs::create_dir_all(location).map_err(|error| invalid(&error))?;
-                Box::new(
-                    LocalFileSystem::new_with_prefix(location)?
-                        .with_fsync(true)
-                        .with_automatic_cleanup(true),
-                )
-            }
-        };
+        let location: Location = location.parse()?;
         Ok(Self {
-            store,
+            store: location.open(RETRY_TIMEOUT)?,
             cipher: key.map(|key| Cipher::new(key, KeyPurpose::Backup)),
             key_id: key.map(|key| xxh3_64(&key.primary_key(KeyPurpose::Backup))),
             transferred_bytes: Cell::new(0),
-            warnings: ignored
-                .iter()
-                .map(|name| format!("{name} is not supported, and has no effect"))
-                .collect(),
+            warnings: location.warnings(),
         })
     }
 

@@ -18,13 +18,10 @@ use object_store::{
 };
 use stead_auth::{HttpClientOptions, Proxies};
 
-/// How long a request is repeated, for example while S3 throttles a new prefix. A repetition has the first attempt's
-/// signature and credentials, which may expire after five minutes.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(270);
 /// The most attempts to reach a server that has never responded. Its address is probably wrong.
 const FIRST_ATTEMPTS_MAX: usize = 5;
-/// Larger than the largest component.
-pub(crate) const OBJECT_BYTES_MAX: usize = 2 << 30;
+/// The largest object that is read from S3. It is larger than the largest component.
+pub const OBJECT_BYTES_MAX: usize = 2 << 30;
 /// The defaults that differ from those of `object_store`.
 const DEFAULTS: [(ClientConfigKey, &str); 2] =
     [(ClientConfigKey::AllowHttp, "true"), (ClientConfigKey::Timeout, "120s")];
@@ -39,15 +36,14 @@ const SUPPORTED: [ClientConfigKey; 6] = [
 ];
 
 /// Opens a bucket, with the settings in the variables `AWS_…`.
-pub(crate) fn open(bucket: &str) -> object_store::Result<AmazonS3> {
+pub(crate) fn open(bucket: &str, retry_timeout: Duration) -> object_store::Result<AmazonS3> {
     let mut builder = AmazonS3Builder::from_env();
     for (key, value) in DEFAULTS {
         if std::env::var_os(variable(key)).is_none() {
             builder = builder.with_config(AmazonS3ConfigKey::Client(key), value);
         }
     }
-    let retry =
-        RetryConfig { max_retries: 1_000, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
+    let retry = RetryConfig { max_retries: 1_000, retry_timeout, ..RetryConfig::default() };
     builder.with_bucket_name(bucket).with_retry(retry).with_http_connector(S3Connector).build()
 }
 
@@ -140,7 +136,7 @@ impl S3Client {
     /// Counts a failure. `object_store` repeats the request, unless the kind is `Unknown`.
     fn failure(&self, error: &(dyn Error + 'static)) -> HttpError {
         let failures = self.failures.fetch_add(1, Ordering::Relaxed) + 1;
-        // All requests of a backup are idempotent.
+        // A repetition does no harm. A repeated conditional write may find the object of its first attempt.
         let is_repeated =
             self.has_responded.load(Ordering::Relaxed) || failures < FIRST_ATTEMPTS_MAX;
         let kind = if is_repeated { HttpErrorKind::Request } else { HttpErrorKind::Unknown };
