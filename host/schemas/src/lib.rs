@@ -21,9 +21,11 @@ mod problem;
 pub mod protobuf;
 mod schema;
 mod shape;
+mod text_values;
 pub mod tools;
 
 pub use example::schema_example;
 pub use interface::{Content, Endpoint, Interface};
 pub use schema::Schema;
 pub use shape::{Bounds, Field, Object, Shape};
+pub use text_values::{ArgumentError, Fields, ValueTypes};
