@@ -12,7 +12,8 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use stead_api::NodeLiveness;
-use stead_model::{NodeId, Region, TimestampMs};
+use stead_consensus::Consensus;
+use stead_model::{FormatLevel, NodeId, Region, TimestampMs};
 use stead_node::Clock;
 use tokio::time::Instant;
 
@@ -109,6 +110,16 @@ impl LivenessTable {
     #[must_use]
     pub fn region_of(&self, node: NodeId) -> Option<Region> {
         self.nodes().regions.nodes.get(&node).cloned()
+    }
+
+    /// Tells consensus the regions of the known nodes, if the cluster's level has regions. With regions, leaders send
+    /// a Raft message that older nodes don't know.
+    pub fn pass_regions_to(&self, consensus: &Consensus, level: FormatLevel) {
+        if level >= FormatLevel::REGIONS {
+            let nodes = self.nodes();
+            let known = nodes.regions.nodes.iter().filter(|(id, _)| nodes.known.contains_key(id));
+            consensus.set_regions(known.map(|(id, region)| (*id, region.clone())).collect());
+        }
     }
 
     /// This node's region.

@@ -16,7 +16,7 @@ use stead_consensus::Consensus;
 use stead_gossip::{
     Gossip, Identity, Liveness, MemberList, MembershipEvent, SequencedEvent, Update,
 };
-use stead_model::{FormatLevel, NodeId};
+use stead_model::NodeId;
 use stead_transport::{DisconnectKind, PeerEvent, PeerEvents, Transport};
 use tokio::time::Instant;
 
@@ -90,13 +90,8 @@ impl Monitor {
 
     /// Forwards the changes of the member list.
     fn update(&self, peers: &mut Peers, members: &MemberList) {
-        let known = known_nodes(members);
-        // With regions, leaders send a Raft message that older nodes don't know.
-        if self.level.report().cluster >= FormatLevel::REGIONS {
-            let regions = known.keys().filter_map(|id| Some((*id, self.liveness.region_of(*id)?)));
-            self.consensus.set_regions(regions.collect());
-        }
-        self.liveness.set_known(known);
+        self.liveness.set_known(known_nodes(members));
+        self.liveness.pass_regions_to(&self.consensus, self.level.report().cluster);
         for member in &members.members {
             let (node, address) = (member.identity.node, member.identity.peer);
             if node == self.own_id {

@@ -12,7 +12,7 @@ use stead_model::{Backoff, NodeId, PartitionCount, PartitionId, SequenceNumber};
 use stead_placement::Step;
 use tokio::time::Instant;
 
-use super::prerequisites::LeaderPrerequisites;
+use super::{prerequisites::LeaderPrerequisites, region_sync::RegionSync};
 use crate::{
     membership::liveness::LivenessTable, operations::group_reports::REQUEST_ROUND_TRIPS,
     requests::sync_types::SyncTypes, rpc::client::RpcClient,
@@ -43,6 +43,7 @@ pub struct StepExecutor {
     consensus: Consensus,
     count: PartitionCount,
     liveness: LivenessTable,
+    regions: Arc<RegionSync>,
     rpc: RpcClient,
 }
 
@@ -53,9 +54,10 @@ impl StepExecutor {
         consensus: Consensus,
         count: PartitionCount,
         liveness: LivenessTable,
+        regions: Arc<RegionSync>,
         rpc: RpcClient,
     ) -> Self {
-        Self { consensus, count, liveness, rpc }
+        Self { consensus, count, liveness, regions, rpc }
     }
 
     /// Carries out a step, and waits until it is done.
@@ -65,7 +67,10 @@ impl StepExecutor {
     pub async fn execute(self: Arc<Self>, step: Step) -> Result<(), String> {
         let partition = step.partition();
         let change = match step {
-            Step::AddLearner { node, .. } => MembershipChange::AddLearner(node),
+            Step::AddLearner { node, .. } => {
+                self.regions.prepare_learner(node).await?;
+                MembershipChange::AddLearner(node)
+            }
             Step::ChangeVoters { voters, .. } => {
                 self.check_majority_responds(partition, &voters).await?;
                 MembershipChange::SetVoters(voters)

@@ -114,6 +114,20 @@ impl RegionSync {
             && !self.answered.lock().contains(&node)
     }
 
+    /// Makes sure that consensus knows the region of a node before it becomes a learner. Otherwise the leader would
+    /// send the snapshot itself, also to another region.
+    ///
+    /// # Errors
+    /// If the node hasn't named its region yet.
+    pub async fn prepare_learner(&self, node: NodeId) -> Result<(), String> {
+        self.ask_new_nodes().await;
+        if self.is_unknown(node) {
+            return Err(format!("node {} has not named its region yet", node.short()));
+        }
+        self.liveness.pass_regions_to(&self.consensus, self.reports.level());
+        Ok(())
+    }
+
     /// Records the answers that differ from the metadata. The nodes that have left are forgotten on that occasion.
     async fn record(&self, answers: Answers) -> Result<(), MetadataError> {
         let known = self.recorded.current().nodes;

@@ -46,11 +46,9 @@ async fn new_node_is_copied_from_its_own_region() {
     };
     cluster.wait_until(0, "the new node votes", has_its_share).await;
 
-    // The copy of the metadata may begin before the leader knows the new node's region.
     let log = cluster.node(new).log_text();
-    let metadata = format!("partition={PARTITIONS}");
-    let copies = log.lines().filter(|line| line.contains("installed a snapshot"));
-    let copies: Vec<&str> = copies.filter(|line| !line.contains(&metadata)).collect();
+    let copies: Vec<&str> =
+        log.lines().filter(|line| line.contains("installed a snapshot")).collect();
     let is_local = |line: &&str| line.contains(&format!("from={}", &neighbour[..8]));
     assert!(!copies.is_empty() && copies.iter().all(is_local), "{neighbour}:\n{log}");
 }
