@@ -199,6 +199,12 @@ pub enum CallError {
         /// The base URL of the primary's ingress, if known.
         primary: Option<String>,
     },
+    /// The command names a new producer, and its partition keeps no further one. Nothing was recorded.
+    #[error(
+        "the partition has {0} producers, which is the limit `requests.producers-max`; `stead producers` lists them, and \
+         deletes those that are no longer used"
+    )]
+    TooManyProducers(u64),
 }
 
 /// What may be recorded under the request id of a command that failed.
@@ -223,6 +229,7 @@ impl CallError {
         match self {
             Self::Rejected(_)
             | Self::KeyReused(_)
+            | Self::TooManyProducers(_)
             | Self::Guest { .. }
             | Self::ReplayFailed { .. } => PossibleRecord::Nothing,
             Self::UnknownType(_)

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use stead_model::{Address, EntityType, FeedPosition, PartitionId};
+use stead_model::{Address, EntityType, EntryId, FeedPosition, PartitionId};
 
 use crate::{CallError, StoredEvent};
 
@@ -33,6 +33,10 @@ pub struct FeedQuery {
     /// Whether the leader has to respond, after a quorum has confirmed it. Other replicas may lack the latest
     /// events.
     pub needs_read_index: bool,
+    /// Whether the reader relies on [`FeedPage::last_drop`]. The read then fails below format level 8.
+    pub needs_drops: bool,
+    /// Whether the page may have events that retention has dropped, if the log still has them in memory.
+    pub shows_dropped: bool,
 }
 
 /// An event in a feed.
@@ -55,4 +59,15 @@ pub struct FeedPage {
     pub position: FeedPosition,
     /// Whether there are no further events at present.
     pub is_last: bool,
+    /// The latest log entry whose retention has dropped an event of the selected types after the query's position, in
+    /// this page or beyond it. The default if there is none. Drops below format level 8 are unknown.
+    pub last_drop: EntryId,
+}
+
+impl FeedPage {
+    /// Whether the page has events, or tells of dropped ones. A read that waits ends with such a page.
+    #[must_use]
+    pub fn has_news(&self) -> bool {
+        !self.events.is_empty() || self.last_drop != EntryId::default()
+    }
 }

@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod backup;
+mod batches;
 mod calls;
 mod cluster_changes;
 mod cluster_status;
@@ -25,6 +26,7 @@ mod view_number;
 mod views;
 
 pub use backup::{BackupRequest, BackupResponse, CollectionsPart, Cut, ReplicaRead};
+pub use batches::{BatchService, ProducerStatus, Run, RunReply, RunResult};
 pub use calls::{
     CallError, CallService, CommandReply, DeferredCommand, Freshness, LocalReply, PossibleRecord,
 };
@@ -66,6 +68,7 @@ pub use views::{
 /// for each method anew that all parts of a node are `Send`, which took most of the time to check `stead-cluster`.
 pub trait Service:
     CallService
+    + BatchService
     + TypeService
     + EntityService
     + FeedService
@@ -83,6 +86,7 @@ pub trait Service:
 
 impl<S> Service for S where
     S: CallService
+        + BatchService
         + TypeService
         + EntityService
         + FeedService

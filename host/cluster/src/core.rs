@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use stead_api::{
     CallError, ClusterChangeError, CommandReply, DeployError, DrainResponse, FeedPage, FeedQuery,
-    Freshness, LocalReply, NodeCounters, ViewError,
+    Freshness, LocalReply, NodeCounters, Run, RunResult, ViewError,
 };
 use stead_backup::ReplicaReader;
 use stead_collections::Collections;
@@ -15,8 +15,8 @@ use stead_consensus::Consensus;
 use stead_delivery::{DeliveryGate, DeliveryPause, EffectDelivery, EventLeases};
 use stead_egress::{Egress, EgressOptions};
 use stead_model::{
-    Address, Command, EffectId, EntityType, FormatLevel, NodeId, PartitionCount, Query, Region,
-    RoundTrip, SequenceNumber,
+    Address, Command, EffectId, EntityType, FormatLevel, NodeId, PartitionCount, PartitionId,
+    Query, Region, RoundTrip, SequenceNumber,
 };
 use stead_node::{ActorGuests, Clock, Partitions, ServiceChange, TypeCatalog, TypeChange};
 use stead_placement::Settings;
@@ -51,7 +51,8 @@ use crate::{
     recovery::{quorum_loss::QuorumLossDetector, quorum_recovery::QuorumRecovery},
     requests::{
         Handlers, cancel_drain::CancelDrain, change_type::ChangeType, change_view::ChangeView,
-        drain, feed::Feed, prefer_regions::PreferRegions, resolve_dead_letter::ResolveDeadLetter,
+        drain, feed::Feed, feed_with_drops::FeedWithDrops, prefer_regions::PreferRegions,
+        resolve_dead_letter::ResolveDeadLetter,
     },
     router::{LeaderDirectory, Router},
     rpc::{
@@ -222,8 +223,6 @@ impl<G: ActorGuests> Core<G> {
             liveness.clone(),
             reports.clone(),
         );
-        let executor =
-            Arc::new(StepExecutor::new(consensus.clone(), count, liveness.clone(), rpc.clone()));
         let regions = Arc::new(RegionSync::new(
             region,
             consensus.clone(),
@@ -231,6 +230,13 @@ impl<G: ActorGuests> Core<G> {
             liveness.clone(),
             reports.clone(),
             log.clone(),
+        ));
+        let executor = Arc::new(StepExecutor::new(
+            consensus.clone(),
+            count,
+            liveness.clone(),
+            Arc::clone(&regions),
+            rpc.clone(),
         ));
         let controller = Arc::new(PlacementController {
             regions: Arc::clone(&regions),
@@ -449,6 +455,43 @@ impl<G: ActorGuests> Core<G> {
         self.explain(&command.address, result).await
     }
 
+    /// Sends the first commands of a run to the leader of their partition. See
+    /// [`BatchService::run`](stead_api::BatchService::run).
+    pub async fn run_commands(&self, run: &mut Run, deadline: Instant) -> Vec<RunResult> {
+        let Some(first) = run.commands.front().cloned() else { return Vec::new() };
+        let admitted = async {
+            let admission = self.gate.admit(deadline).await?;
+            self.check_type(&first.address.entity_type)?;
+            self.check_producers_level().await.map(|()| admission)
+        };
+        let _admission = match admitted.await {
+            Ok(admission) => admission,
+            Err(refusal) => return vec![Err(run.refuse_first(refusal))],
+        };
+        let mut results = self.router.run(run, deadline).await;
+        if let Some(last) = results.pop() {
+            results.push(self.explain(&first.address, last).await);
+        }
+        results
+    }
+
+    /// Checks that all nodes know runs and producers.
+    pub(crate) async fn check_producers_level(&self) -> Result<(), CallError> {
+        match self.level.reaches(FormatLevel::PRODUCERS).await {
+            true => Ok(()),
+            false => Err(CallError::unavailable(needs_level(
+                "a batch or producer",
+                FormatLevel::PRODUCERS,
+            ))),
+        }
+    }
+
+    /// The partition of an entity.
+    #[must_use]
+    pub fn partition_of(&self, address: &Address) -> PartitionId {
+        self.count.partition_of(address)
+    }
+
     /// Sends a query to the leader of its entity's partition.
     ///
     /// # Errors
@@ -485,6 +528,10 @@ impl<G: ActorGuests> Core<G> {
             let reason = format!("there is no partition {}", query.partition);
             return Err(CallError::unavailable(reason));
         }
+        if query.needs_drops && !self.level.reaches(FormatLevel::PRODUCERS).await {
+            let reason = needs_level("a page of the merged feed", FormatLevel::PRODUCERS);
+            return Err(CallError::unavailable(reason));
+        }
         let consensus = &self.handlers.groups.consensus;
         if self.gate.is_following() {
             return self.handlers.entities.partitions.feed(query).await;
@@ -500,14 +547,24 @@ impl<G: ActorGuests> Core<G> {
             let Some(mut page) = self.handlers.entities.partitions.feed(stored).await? else {
                 return Ok(None);
             };
-            if !page.events.is_empty() || !page.is_last {
+            if page.has_news() || !page.is_last {
                 // The leader may have more.
                 page.is_last &= consensus.leading_term(query.partition).borrow().is_some();
                 return Ok(Some(page));
             }
             query.after = page.position;
         }
-        self.router.on_leader(query.partition, Feed(query.into_wire())).await
+        self.feed_of_leader(query).await
+    }
+
+    async fn feed_of_leader(&self, query: FeedQuery) -> Result<Option<FeedPage>, CallError> {
+        let (partition, shows_dropped) = (query.partition, query.shows_dropped);
+        if self.level.report().cluster < FormatLevel::PRODUCERS {
+            return self.router.on_leader(partition, Feed(query.into_wire())).await;
+        }
+        let request = FeedWithDrops { query: query.into_wire(), shows_dropped };
+        let page = self.router.on_leader(partition, request).await?;
+        Ok(page.map(|(page, last_drop)| FeedPage { last_drop, ..page }))
     }
 
     /// Drops a dead letter that an entity sent, or sends it again. Returns whether it exists.

@@ -28,6 +28,7 @@ mod consumer_groups;
 mod crashes;
 mod pipelining;
 mod replaced_leader;
+mod runs;
 
 /// How long a request waits for a leader. A failover takes about a second, so after this time
 /// the partition has probably lost its quorum.

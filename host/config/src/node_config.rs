@@ -96,6 +96,7 @@ impl NodeConfig {
             deadline_ms_max,
             caller_key_retention_ms: at_least(self.requests.caller_key_retention),
             generated_id_retention_ms: at_least(self.requests.generated_id_retention),
+            producers_max: self.requests.producers_max as usize,
         }
     }
 }

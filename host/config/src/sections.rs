@@ -206,6 +206,9 @@ section! {
         /// How long the reply to a command is kept under the request id that the node
         /// generated because the caller sent no key. At least `deadline-max`.
         generated_id_retention: Duration = "5m", SECOND => 30 * DAY;
+        /// Maximum number of producers that a partition keeps. Commands of further producers are
+        /// refused until an operator deletes some.
+        producers_max: u32 = "4096", 1 => 100_000;
     }
 }
 

@@ -21,6 +21,7 @@ mod bearer_token;
 mod content_encoding;
 mod cors;
 mod entity;
+mod feed_pages;
 mod json;
 mod limits;
 mod monitoring;

@@ -21,7 +21,7 @@ pub const PROBLEM_JSON: HeaderValue = HeaderValue::from_static("application/prob
 
 /// An error response. Its `type` is `urn:stead:problem:` and the kind. Programs should match on
 /// `code`: the kind again, or a rejection's own code.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Problem {
     status: StatusCode,
     kind: &'static str,

@@ -42,8 +42,9 @@ pub struct BufferedBody {
     reservation: Reservation,
 }
 
+/// A part of the budget, which is freed when it is dropped.
 #[derive(Debug)]
-struct Reservation {
+pub struct Reservation {
     budget: Arc<BodyBudget>,
     size: usize,
 }
@@ -52,6 +53,11 @@ impl BodyBudget {
     /// An unused budget with these limits.
     pub fn new(limits: &BodyLimits) -> Arc<Self> {
         Arc::new(Self { limits: limits.clone(), used: AtomicUsize::new(0) })
+    }
+
+    /// An empty part of the budget.
+    pub fn reserve(self: &Arc<Self>) -> Reservation {
+        Reservation { budget: Arc::clone(self), size: 0 }
     }
 
     /// Reads a body of at most `bytes_max` bytes, before and after inflating it.
@@ -65,7 +71,7 @@ impl BodyBudget {
         mut body: B,
         bytes_max: usize,
     ) -> Result<BufferedBody, Problem> {
-        let mut reservation = Reservation { budget: Arc::clone(self), size: 0 };
+        let mut reservation = self.reserve();
         if body.is_end_stream() {
             return Ok(BufferedBody { bytes: Bytes::new(), reservation });
         }
@@ -104,15 +110,11 @@ impl BodyBudget {
         gzip: &[u8],
         bytes_max: usize,
     ) -> Result<BufferedBody, Problem> {
-        let mut reservation = Reservation { budget: Arc::clone(self), size: 0 };
+        let mut reservation = self.reserve();
         let (mut decoder, mut inflated) = (MultiGzDecoder::new(gzip), Vec::new());
         loop {
             let read = decoder.by_ref().take(INFLATED_BYTES_PER_STEP).read_to_end(&mut inflated);
-            let count = read.map_err(|error| {
-                let detail =
-                    format!("Content-Encoding is gzip, but the body can't be inflated: {error}");
-                Problem::bad_request("malformed-body", detail)
-            })?;
+            let count = read.map_err(not_gzip)?;
             if count == 0 {
                 return Ok(BufferedBody { bytes: inflated.into(), reservation });
             }
@@ -134,7 +136,15 @@ impl BufferedBody {
 }
 
 impl Reservation {
-    fn grow(&mut self, bytes: usize) -> Result<(), Problem> {
+    /// Moves some of the bytes to a part of their own.
+    pub fn split(&mut self, bytes: usize) -> Self {
+        let size = bytes.min(self.size);
+        self.size -= size;
+        Self { budget: Arc::clone(&self.budget), size }
+    }
+
+    /// Takes further bytes. The error is `503` if they exceed the budget.
+    pub fn grow(&mut self, bytes: usize) -> Result<(), Problem> {
         let total = self.budget.used.fetch_add(bytes, Ordering::Relaxed) + bytes;
         self.size += bytes;
         if total > self.budget.limits.total_bytes_max {
@@ -222,9 +232,7 @@ impl FrameReader<'_> {
                 }
             }
         };
-        frame.transpose().map_err(|error| {
-            Problem::bad_request("incomplete-body", format!("the body could not be read: {error}"))
-        })
+        frame.transpose().map_err(incomplete)
     }
 
     /// How long to wait for the next frame, `elapsed` after the first wait began.
@@ -247,7 +255,19 @@ impl FrameReader<'_> {
     }
 }
 
-fn too_large(bytes_max: usize) -> Problem {
+/// `400` for a body that can't be inflated.
+pub fn not_gzip(error: std::io::Error) -> Problem {
+    let detail = format!("Content-Encoding is gzip, but the body can't be inflated: {error}");
+    Problem::bad_request("malformed-body", detail)
+}
+
+/// `400` for a body whose connection has failed.
+pub fn incomplete(error: impl Display) -> Problem {
+    Problem::bad_request("incomplete-body", format!("the body could not be read: {error}"))
+}
+
+/// `413` for a body beyond the limit.
+pub fn too_large(bytes_max: usize) -> Problem {
     Problem::new(
         StatusCode::PAYLOAD_TOO_LARGE,
         "body-too-large",

@@ -67,6 +67,9 @@ pub fn call_problem(error: CallError, known_types: &[String]) -> Problem {
             Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "leaders-crashed", text)
         }
         CallError::NotPrimary { primary } => not_primary_problem(text, primary),
+        CallError::TooManyProducers(_) => {
+            Problem::new(StatusCode::INSUFFICIENT_STORAGE, "too-many-producers", text)
+        }
     }
 }
 
@@ -120,8 +123,7 @@ fn rejection_problem(rejection: Rejection) -> Problem {
     };
     let status = status.unwrap_or(StatusCode::UNPROCESSABLE_ENTITY);
     // The command was not rejected, so a client must not try it again under a new key.
-    let is_purged = status == StatusCode::GONE && rejection.code == "entity-purged";
-    let kind = if is_purged { "entity-purged" } else { "rejected" };
+    let kind = if rejection.is_forgotten_answer() { "entity-purged" } else { "rejected" };
     let problem = Problem::new(status, kind, rejection.message).with_code(rejection.code);
     match rejection.details {
         Some(details) if json::check(&details).is_ok() => problem.with_raw("details", &details),

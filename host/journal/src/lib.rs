@@ -33,8 +33,8 @@ pub use options::{JournalObserver, JournalOptions, PlantedBug};
 pub use store::{
     AppliedMembership, CausingCommand, EntityRecord, FeedEvent, FeedFilter, FeedLimits, FeedPage,
     ImportedStore, RecordedReply, StoreExport, StoreImport, StoreReader, StoreRow,
-    StoredDeadLetter, StoredEffect, StoredEvent, StoredSnapshot, StoredTimer, TracedEffect,
-    TracedOutcome,
+    StoredDeadLetter, StoredEffect, StoredEvent, StoredProducer, StoredSnapshot, StoredTimer,
+    TracedEffect, TracedOutcome,
 };
 #[cfg(feature = "simulation")]
 pub use store::{GENERATED_REPLIES_RETAINED, SKEWED_REPLY_RETENTION_MS};

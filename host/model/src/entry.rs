@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use crate::{
     Address, Effect, EffectId, EntryId, Event, EventMessage, Lifecycle, LogIndex, MessageStream,
-    PartitionId, Rejection, RequestDigest, RequestId, Sender, SequenceNumber, SubscriptionCursor,
-    SubscriptionId, Term, TimestampMs, TraceContext, TypeVersion,
+    PartitionId, ProducerName, ProducerState, Rejection, RequestDigest, RequestId, Sender,
+    SequenceNumber, SubscriptionCursor, SubscriptionId, Term, TimestampMs, TraceContext,
+    TypeVersion,
 };
 
 /// An entry of a partition's log: the batch of one engine turn, with outcomes of many entities.
@@ -105,6 +106,14 @@ pub enum Item {
         /// `None` if the schedule has no further time.
         due: Option<TimestampMs>,
     },
+
+    /// Since `FormatLevel::PRODUCERS`. Directly follows a snapshot that drops events. The store records the drop, so
+    /// that readers of the feed can learn of a gap.
+    DropMark,
+
+    // Since `FormatLevel::PRODUCERS`:
+    /// The state of a producer after this entry. `None` if an operator has deleted the producer.
+    Producer(ProducerName, Option<ProducerState>),
 }
 
 impl Item {

@@ -25,8 +25,11 @@ impl FormatLevel {
     /// The metadata has the regions of nodes and those preferred for leaders. Nodes serve local reads, send snapshots
     /// on a leader's behalf, and serve a standby or follow a primary.
     pub const REGIONS: Self = Self(7);
+    /// Nodes send each other runs of commands. The log and the stores have producers, and the stores know which
+    /// events retention has dropped.
+    pub const PRODUCERS: Self = Self(8);
     /// The highest level that this program supports.
-    pub const LATEST: Self = Self::REGIONS;
+    pub const LATEST: Self = Self::PRODUCERS;
 }
 
 impl Default for FormatLevel {

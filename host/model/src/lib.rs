@@ -34,6 +34,7 @@ mod origin;
 mod outcome;
 mod outgoing_request;
 mod partitioning;
+mod producer;
 mod random;
 mod region;
 mod request;
@@ -83,6 +84,9 @@ pub use origin::{Attempt, MessageOrder, Origin, Sender};
 pub use outcome::{Event, Lifecycle, Outcome, Rejection};
 pub use outgoing_request::{Outgoing, Receiver, RetryPolicy, SendPolicy};
 pub use partitioning::{PartitionCount, PartitionCountError};
+pub use producer::{
+    ProducerName, ProducerNameError, ProducerSequence, ProducerSequenceError, ProducerState,
+};
 pub use random::Random;
 pub use region::{Region, RegionError, RoundTrip};
 pub use request::{Command, EntityRequest, Query};

@@ -63,6 +63,8 @@ pub struct RequestLimits {
     pub caller_key_retention_ms: u64,
     /// How long replies are kept under generated request ids, in milliseconds.
     pub generated_id_retention_ms: u64,
+    /// The most producers that a partition keeps.
+    pub producers_max: usize,
 }
 
 impl Default for RequestLimits {
@@ -72,6 +74,7 @@ impl Default for RequestLimits {
             deadline_ms_max: 10_000,
             caller_key_retention_ms: 24 * 60 * 60 * 1_000,
             generated_id_retention_ms: 5 * 60 * 1_000,
+            producers_max: 4_096,
         }
     }
 }

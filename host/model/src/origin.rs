@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Address, EntryId, MessageId};
+use crate::{Address, EntryId, MessageId, ProducerName};
 
 /// Where a command comes from, with what the engine must know of that source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -11,6 +11,11 @@ pub enum Origin {
     Client(Attempt),
     /// A client that doesn't wait: the command is recorded now, and returns as [`Self::Deferred`].
     DeferringClient(Attempt),
+    /// A client, in a run: commands that a partition handles in order. Each answer is recorded, so that a retry can't
+    /// handle a command after its successors.
+    Run(Attempt),
+    /// A producer, in a run. The request id has the sequence number.
+    Producer(ProducerName),
     /// The receiver itself, by its timer with this name.
     Timer(Box<str>),
     /// An entity, by a message.
@@ -60,7 +65,11 @@ impl Origin {
     #[must_use]
     pub fn sender(&self) -> Sender {
         match self {
-            Self::Client(_) | Self::DeferringClient(_) | Self::Deferred(_) => Sender::Client,
+            Self::Client(_)
+            | Self::DeferringClient(_)
+            | Self::Run(_)
+            | Self::Producer(_)
+            | Self::Deferred(_) => Sender::Client,
             Self::Timer(name) => Sender::Timer(name.clone()),
             Self::Message(from, _) | Self::Subscription(from, _) => Sender::Entity(from.clone()),
             Self::Response(_) => Sender::Response,
@@ -71,12 +80,17 @@ impl Origin {
     /// because a former leader may have sent the command, too.
     #[must_use]
     pub fn is_first_attempt(&self) -> bool {
-        matches!(self, Self::Client(Attempt::First) | Self::DeferringClient(Attempt::First))
+        matches!(
+            self,
+            Self::Client(Attempt::First)
+                | Self::DeferringClient(Attempt::First)
+                | Self::Run(Attempt::First)
+        )
     }
 
     /// Notes that an earlier attempt may have been executed.
     pub fn mark_repeated(&mut self) {
-        if let Self::Client(attempt) | Self::DeferringClient(attempt) = self {
+        if let Self::Client(attempt) | Self::DeferringClient(attempt) | Self::Run(attempt) = self {
             *attempt = Attempt::MaybeRepeated;
         }
     }
@@ -85,7 +99,11 @@ impl Origin {
     #[must_use]
     pub fn order(&self) -> Option<&MessageOrder> {
         match self {
-            Self::Client(_) | Self::DeferringClient(_) | Self::Timer(_) => None,
+            Self::Client(_)
+            | Self::DeferringClient(_)
+            | Self::Run(_)
+            | Self::Producer(_)
+            | Self::Timer(_) => None,
             Self::Message(_, order)
             | Self::Subscription(_, order)
             | Self::Response(order)
@@ -105,7 +123,11 @@ impl Origin {
     /// If no outbox has sent the command.
     pub fn set_predecessor(&mut self, predecessor: Option<MessageId>) {
         match self {
-            Self::Client(_) | Self::DeferringClient(_) | Self::Timer(_) => {
+            Self::Client(_)
+            | Self::DeferringClient(_)
+            | Self::Run(_)
+            | Self::Producer(_)
+            | Self::Timer(_) => {
                 panic!("only the commands of an outbox are pipelined")
             }
             Self::Message(_, order)

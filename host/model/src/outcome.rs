@@ -81,6 +81,20 @@ pub struct Rejection {
 }
 
 impl Rejection {
+    /// What a retry gets if a purge has forgotten the first answer.
+    #[must_use]
+    pub fn forgotten_answer() -> Self {
+        let message =
+            "The command was answered before. The answer was forgotten when the entity was purged.";
+        Self { status: 410, code: "entity-purged".into(), message: message.into(), details: None }
+    }
+
+    /// Whether this stands for a [forgotten answer](Self::forgotten_answer).
+    #[must_use]
+    pub fn is_forgotten_answer(&self) -> bool {
+        self.status == 410 && self.code == "entity-purged"
+    }
+
     /// The size of the texts and details, in bytes.
     #[must_use]
     pub fn size(&self) -> usize {

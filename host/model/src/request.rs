@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{Address, Origin, Principal, RequestId, TraceContext};
+use crate::{Address, Origin, Principal, ProducerName, ProducerSequence, RequestId, TraceContext};
 
 /// A request that waits in the mailbox of one entity.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,6 +49,17 @@ pub struct Command {
     pub trace: Option<TraceContext>,
     /// The client, if the type authenticates its callers.
     pub principal: Option<Arc<Principal>>,
+}
+
+impl Command {
+    /// The producer and its number for this command, if a producer has sent it.
+    #[must_use]
+    pub fn producer(&self) -> Option<(&ProducerName, ProducerSequence)> {
+        match (&self.origin, &self.request_id) {
+            (Origin::Producer(name), RequestId::Produced(_, sequence)) => Some((name, *sequence)),
+            _ => None,
+        }
+    }
 }
 
 /// A query to an entity.

@@ -3,9 +3,9 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{Xxh3, xxh3_128};
+use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_128};
 
-use crate::{MessageId, TimerId};
+use crate::{MessageId, ProducerName, ProducerSequence, TimerId};
 
 /// The longest `Idempotency-Key` of a caller, in bytes.
 pub const REQUEST_KEY_BYTES_MAX: usize = 128;
@@ -23,6 +23,9 @@ pub enum RequestId {
     Message(MessageId),
     /// A command of the entity's timer.
     Timer(Box<TimerId>),
+    /// A command of a producer, under which no reply is stored. The first field is a hash of the producer's name,
+    /// because each stored outcome has its request id.
+    Produced(u64, ProducerSequence),
 }
 
 /// The text is not a valid request id.
@@ -39,6 +42,12 @@ impl RequestId {
     #[must_use]
     pub fn generate(now: crate::TimestampMs, random: u128) -> Self {
         Self::Generated((u128::from(now.get()) << 80) | (random >> 48))
+    }
+
+    /// The id of a producer's command.
+    #[must_use]
+    pub fn produced(name: &ProducerName, sequence: ProducerSequence) -> Self {
+        Self::Produced(xxh3_64(name.as_str().as_bytes()), sequence)
     }
 
     /// The time in a generated id.
@@ -116,6 +125,7 @@ impl fmt::Display for RequestId {
                 write!(f, "{kind}-{}-{effect}", stream.partition)
             }
             Self::Timer(timer) => write!(f, "timer-{}-{}", timer.due, timer.name),
+            Self::Produced(hash, sequence) => write!(f, "producer-{hash:016x}-{sequence}"),
         }
     }
 }

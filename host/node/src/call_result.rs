@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use stead_api::{CallError, CommandReply};
-use stead_model::{Address, EntityRequest, PartitionId, Query, RequestId};
+use stead_api::{CallError, CommandReply, RunReply, RunResult};
+use stead_model::{Address, Command, EntityRequest, PartitionId, Query, RequestId};
 use stead_partition::{CircuitScope, GuestFault, ReplyOrigin, Response};
 
 /// The parts of a request that its errors mention.
-pub(crate) struct CallContext {
+pub(crate) struct CallContext<'a> {
     address: Address,
     /// "command" or "query".
     kind: &'static str,
@@ -16,35 +16,54 @@ pub(crate) struct CallContext {
     request_id: Option<RequestId>,
     partition: PartitionId,
     /// Begins the incident ids of this process.
-    incident_prefix: Arc<str>,
+    incident_prefix: &'a str,
 }
 
-impl CallContext {
-    /// `request` is `None` for an operation.
+impl<'a> CallContext<'a> {
     pub(crate) fn new(
-        address: Address,
-        request: Option<&EntityRequest>,
+        request: &EntityRequest,
         partition: PartitionId,
-        incident_prefix: &Arc<str>,
+        incident_prefix: &'a str,
     ) -> Self {
-        let (kind, name, request_id) = match request {
-            Some(EntityRequest::Command(command)) => {
-                ("command", Arc::clone(&command.name), Some(command.request_id.clone()))
+        match request {
+            EntityRequest::Command(command) => {
+                Self::of_command(command, partition, incident_prefix)
             }
-            Some(EntityRequest::Query(query)) => ("query", Arc::clone(&query.name), None),
-            _ => ("operation", "".into(), None),
-        };
-        let incident_prefix = Arc::clone(incident_prefix);
-        Self { address, kind, name, request_id, partition, incident_prefix }
+            EntityRequest::Query(query) => Self::of_query(query, partition, incident_prefix),
+            EntityRequest::TakeSnapshot(address) | EntityRequest::DiscardSnapshot(address) => {
+                let (address, kind, name) = (address.clone(), "operation", "".into());
+                Self { address, kind, name, request_id: None, partition, incident_prefix }
+            }
+        }
+    }
+
+    pub(crate) fn of_command(
+        command: &Command,
+        partition: PartitionId,
+        incident_prefix: &'a str,
+    ) -> Self {
+        let (address, name) = (command.address.clone(), Arc::clone(&command.name));
+        let request_id = Some(command.request_id.clone());
+        Self { address, kind: "command", name, request_id, partition, incident_prefix }
     }
 
     pub(crate) fn of_query(
         query: &Query,
         partition: PartitionId,
-        incident_prefix: &Arc<str>,
+        incident_prefix: &'a str,
     ) -> Self {
-        let context = Self::new(query.address.clone(), None, partition, incident_prefix);
-        Self { kind: "query", name: Arc::clone(&query.name), ..context }
+        let (address, name) = (query.address.clone(), Arc::clone(&query.name));
+        Self { address, kind: "query", name, request_id: None, partition, incident_prefix }
+    }
+
+    pub(crate) fn run_reply(&self, response: Response) -> RunResult {
+        match response {
+            Response::Reply { body, sequence, origin } => {
+                Ok(RunReply::Reply { body, sequence, replayed: origin == ReplyOrigin::Replayed })
+            }
+            Response::Duplicate => Ok(RunReply::Duplicate),
+            response => Err(self.error(response)),
+        }
     }
 
     pub(crate) fn command_reply(&self, response: Response) -> Result<CommandReply, CallError> {
@@ -68,7 +87,7 @@ impl CallContext {
                 name: self.name.as_ref().to_owned(),
                 known,
             },
-            Response::MailboxFull => CallError::mailbox_full(),
+            Response::TooManyProducers(count) => CallError::TooManyProducers(count as u64),
             Response::CircuitOpen { scope, retry_after_ms } => {
                 CallError::CircuitOpen { reason: self.circuit_reason(scope), retry_after_ms }
             }
@@ -86,16 +105,17 @@ impl CallContext {
                 reason: fault.to_string(),
             },
             Response::ActivationFailed(reason) => CallError::ReplayFailed { reason },
-            Response::DiskFull(reason) => CallError::disk_full(reason),
             Response::OutcomeUnknown(reason) => self.outcome_unknown(reason),
-            Response::Unavailable(reason) | Response::SnapshotRefused(reason) => {
-                CallError::unavailable(reason)
-            }
-            Response::Reply { .. }
+            Response::SnapshotRefused(reason) => CallError::unavailable(reason),
+            Response::MailboxFull
+            | Response::DiskFull(_)
+            | Response::Unavailable(_)
+            | Response::Reply { .. }
+            | Response::Duplicate
             | Response::QueryReply(_)
             | Response::Behind
             | Response::SnapshotStored(_)
-            | Response::OperationDone { .. } => unexpected("a response to another kind of request"),
+            | Response::OperationDone { .. } => partition_error(response),
         }
     }
 
@@ -120,6 +140,18 @@ impl CallContext {
     }
 }
 
+/// The error for a response that concerns no single entity.
+pub(crate) fn partition_error(response: Response) -> CallError {
+    match response {
+        Response::MailboxFull => CallError::mailbox_full(),
+        Response::DiskFull(reason) => CallError::disk_full(reason),
+        Response::Unavailable(reason) | Response::OutcomeUnknown(reason) => {
+            CallError::unavailable(reason)
+        }
+        _ => unexpected("a response to another kind of request"),
+    }
+}
+
 fn unexpected(what: &str) -> CallError {
     tracing::error!(what, "the engine's response doesn't match the request");
     CallError::unavailable("an internal error; see the node's log")
@@ -134,7 +166,7 @@ mod tests {
     #[test]
     fn host_fault_is_not_reported_as_guest_failure() {
         let address: Address = "cart/1".parse().expect("an address");
-        let context = CallContext::new(address, None, PartitionId(7), &"a1".into());
+        let context = CallContext::new(&EntityRequest::TakeSnapshot(address), PartitionId(7), "a1");
         let error_of =
             |fault| context.error(Response::Fault { incident: IncidentNumber(3), fault });
         let trap = error_of(GuestFault::Trap("unreachable".into()));

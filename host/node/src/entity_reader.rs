@@ -60,7 +60,8 @@ pub(crate) fn feed_page(page: stead_journal::FeedPage) -> FeedPage {
         event: stored_event(&event.address, event.event),
         address: event.address,
     });
-    FeedPage { events: events.collect(), position: page.position, is_last: page.is_last }
+    let (position, is_last, last_drop) = (page.position, page.is_last, page.last_drop);
+    FeedPage { events: events.collect(), position, is_last, last_drop }
 }
 
 /// The latest snapshot of the entity's present incarnation.

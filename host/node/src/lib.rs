@@ -51,8 +51,8 @@ pub use scheduler::INJECTED_PANIC;
 pub use scheduler::{RunQueue, Task, Workers};
 pub use stead_journal::{JournalOptions, RealDisk};
 pub use stead_partition::{
-    Delivery, EngineConfig, PlantedBug, SUBSCRIBED_BYTES_MAX, SendError, SendResult, ServiceChange,
-    ServiceDelivery,
+    Delivery, EngineConfig, PlantedBug, RUN_BYTES_MAX, SUBSCRIBED_BYTES_MAX, SendError, SendResult,
+    ServiceChange, ServiceDelivery,
 };
 pub use stead_sandbox::{
     CollectionReadError, CollectionReader, Compiler, LoadLimits, SandboxOptions,

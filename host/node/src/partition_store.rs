@@ -4,16 +4,16 @@ use stead_journal::{
     CausingCommand, FeedFilter, FeedLimits, PartitionLog, StoreReader, StoredEffect, StoredEvent,
 };
 use stead_model::{
-    Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent, RequestId,
-    SequenceNumber, SubscriptionCursor, SubscriptionId, TimerPosition, TimerSchedule, TimestampMs,
-    TypeVersion,
+    Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, ProducerName, ProducerState,
+    RecordedEvent, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, TimerPosition,
+    TimerSchedule, TimestampMs, TypeVersion,
 };
 use stead_partition::{
     DueTimer, EntityRecord, FeedEvent, FeedPage, PendingEffect, RecordedReply, StoreFault,
     StoreReader as EngineStore, StoredSnapshot,
 };
 
-use crate::feed_read::{FeedRead, read_feed};
+use crate::feed_read::{FeedRead, ShownDrops, read_feed};
 
 /// The most log entries that are searched at once for the events of a subscription.
 const FEED_ENTRIES_MAX: usize = 100;
@@ -141,6 +141,11 @@ impl EngineStore for PartitionStore {
         Ok(self.store.blocked_queues().map_err(fault)?.into_keys().collect())
     }
 
+    fn producers(&self) -> Result<Vec<(ProducerName, ProducerState)>, StoreFault> {
+        let stored = self.store.producers(None, usize::MAX).map_err(fault)?;
+        Ok(stored.into_iter().map(|producer| (producer.name, producer.state)).collect())
+    }
+
     fn subscription_cursor(
         &self,
         subscription: &SubscriptionId,
@@ -158,7 +163,8 @@ impl EngineStore for PartitionStore {
         let filter = FeedFilter { types: [entity_type.clone()].into() };
         // A turn of the partition waits for this.
         let limits = FeedLimits { events: count_max, bytes: bytes_max, entries: FEED_ENTRIES_MAX };
-        let (page, is_from_log) = match read_feed(&self.log, true, after, filter, limits) {
+        let (page, is_from_log) = match read_feed(&self.log, ShownDrops::All, after, filter, limits)
+        {
             FeedRead::Log(page) => (Some(page), true),
             FeedRead::Store(read) => (read(&self.store).map_err(fault)?, false),
         };
@@ -174,6 +180,7 @@ impl EngineStore for PartitionStore {
             Ok(FeedEvent { recorded, version, term, trace })
         });
         let events = events.collect::<Result<_, _>>()?;
-        Ok(FeedPage { events, position: page.position, is_last: page.is_last, is_from_log })
+        let (position, is_last, last_drop) = (page.position, page.is_last, page.last_drop);
+        Ok(FeedPage { events, position, is_last, last_drop, is_from_log })
     }
 }

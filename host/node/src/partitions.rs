@@ -5,6 +5,7 @@
 mod calls;
 mod entity_operations;
 mod reads;
+mod runs;
 mod waiting_reads;
 
 use std::{

@@ -36,7 +36,11 @@ fn key(command: &Command, number: usize) -> String {
 fn identity(command: &Command) -> (String, &[u8]) {
     let Command { request_id, origin, trace, body, .. } = command;
     match (request_id, origin, trace.and_then(|trace| trace.parent)) {
-        (RequestId::Caller(_) | RequestId::Generated(_), ..) => {
+        // The id has only a weak hash of the name.
+        (RequestId::Produced(_, sequence), Origin::Producer(name), _) => {
+            (format!("producer {name} {sequence}"), body)
+        }
+        (RequestId::Caller(_) | RequestId::Generated(_) | RequestId::Produced(..), ..) => {
             (format!("client {request_id}"), body)
         }
         // The parent is the acceptance of the command, whose span is a hash of the client's key.

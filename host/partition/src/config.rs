@@ -104,6 +104,10 @@ pub enum PlantedBug {
     LateResponsesHandled,
     /// A retried command is handled again if it was rejected.
     StoredRejectionsIgnored,
+    /// A command of a run overtakes its predecessor, which waits for its entity.
+    RunsOvertake,
+    /// The numbers of producers stay raised although their append failed.
+    ProducersSurviveFailedAppends,
 }
 
 impl EngineConfig {

@@ -1,6 +1,8 @@
 //! The inputs of an engine.
 
-use stead_model::{EntityRequest, TimestampMs};
+use std::collections::VecDeque;
+
+use stead_model::{Command, EntityRequest, TimestampMs};
 
 use crate::{AppendError, BatchNumber, ServiceChange};
 
@@ -9,6 +11,14 @@ use crate::{AppendError, BatchNumber, ServiceChange};
 pub enum Input<Component, C> {
     /// A request arrived.
     Request(RequestEnvelope<C>),
+    /// Commands arrived that are handled in order, each with its caller. The first command that gets neither a reply
+    /// nor a rejection ends the run, and the later callers are dropped.
+    Run {
+        /// The commands.
+        commands: VecDeque<(Command, C)>,
+        /// The deadline of all commands.
+        deadline: TimestampMs,
+    },
     /// Batches are committed.
     Committed {
         /// The last committed batch.

@@ -49,7 +49,7 @@ pub use config::{EngineConfig, PlantedBug};
 pub use counters::Counters;
 pub use delivery::{Delivery, SendError, SendResult, ServiceDelivery};
 pub use deployment::{Deployment, ServiceChange};
-pub use engine::{Engine, EngineContext, Leader, Operation};
+pub use engine::{Engine, EngineContext, Leader, Operation, RUN_BYTES_MAX};
 pub use guests::{GuestFault, Guests};
 pub use input::{Input, RequestEnvelope};
 pub use local_queries::LocalQuery;

@@ -14,8 +14,8 @@ use std::{
 };
 
 use stead_model::{
-    Address, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage, EventNames,
-    FormatLevel, Item, LogIndex, RequestId, Term, Timer, TimestampMs,
+    Address, Command, Effect, EffectId, EntityRequest, EntityType, EntryId, EventMessage,
+    EventNames, FormatLevel, Item, LogIndex, RequestId, Term, Timer, TimestampMs,
 };
 
 use crate::{
@@ -51,6 +51,8 @@ pub struct Inputs<G: Guests, C> {
 pub enum Request<G: Guests, C> {
     /// A request that waits in the entity's mailbox.
     Entity(EntityRequest),
+    /// The first command of a [run](Input::Run), and the later ones with their callers.
+    Run(Command, VecDeque<(Command, C)>),
     /// An operator's request, which needs no code of the entity.
     Operation(Operation<G, C>),
     /// A query that any replica answers.
@@ -289,7 +291,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                     actions,
                 );
             }
-            (Request::Entity(_) | Request::Operation(_), None) => {
+            (Request::Entity(_) | Request::Run(..) | Request::Operation(_), None) => {
                 let response = Response::Unavailable((context.unavailable_reason)());
                 actions.push(Action::Respond { caller, response });
             }
@@ -301,6 +303,15 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
             (Request::Entity(request), Some(LeaderTerm { engine, .. })) => {
                 let cx = &mut engine_context(context, &mut self.engine_actions);
                 engine.step(Input::Request(RequestEnvelope { request, deadline, caller }), cx);
+            }
+            (Request::Run(first, mut commands), Some(LeaderTerm { engine, outbox, .. })) => {
+                commands.push_front((first, caller));
+                let refused = commands.iter().position(|(one, _)| outbox.quotas.refuses(one));
+                if let Some((_, caller)) = refused.and_then(|at| commands.drain(at..).next()) {
+                    actions.push(Action::Respond { caller, response: Response::MailboxFull });
+                }
+                let cx = &mut engine_context(context, &mut self.engine_actions);
+                engine.step(Input::Run { commands, deadline }, cx);
             }
             (Request::Operation(operation), Some(LeaderTerm { engine, timers, .. })) => {
                 let cx = &mut engine_context(context, &mut self.engine_actions);
@@ -363,7 +374,7 @@ impl<G: Guests, C> PartitionProcessor<G, C> {
                 RequestId::Timer(id) => {
                     leadership.timers.finish(&address, &id, result.map(drop), now);
                 }
-                RequestId::Caller(_) | RequestId::Generated(_) => {}
+                RequestId::Caller(_) | RequestId::Generated(_) | RequestId::Produced(..) => {}
             }
         }
         let loaded = leadership.outbox.load(context.store, applied);

@@ -18,6 +18,10 @@ pub enum Response {
         /// Whether the outcome was recorded, and when.
         origin: ReplyOrigin,
     },
+    /// The partition has handled the producer's number before, and that is durable.
+    Duplicate,
+    /// The command names a new producer, and the partition has this many, which is its limit.
+    TooManyProducers(usize),
     /// The reply to a query. The state that it shows is durable.
     QueryReply(Vec<u8>),
     /// The store lacks events that a [`LocalQuery`](crate::LocalQuery) requires.
@@ -71,6 +75,16 @@ pub enum Response {
 }
 
 impl Response {
+    /// The size of the answer to a command. `None` if the command has no answer, so that a run must not go on.
+    pub(crate) fn answer_bytes(&self) -> Option<usize> {
+        match self {
+            Self::Reply { body, .. } => Some(body.len()),
+            Self::Rejected(rejection) => Some(rejection.size()),
+            Self::Duplicate => Some(0),
+            _ => None,
+        }
+    }
+
     /// Whether the response is correct only if this node still leads the partition.
     ///
     /// The commit of a newly recorded outcome proves that. All other responses that show
@@ -81,6 +95,8 @@ impl Response {
             Self::Reply { origin, .. } => *origin != ReplyOrigin::Recorded,
             Self::OperationDone { needs_read_index } => *needs_read_index,
             Self::QueryReply(_)
+            | Self::Duplicate
+            | Self::TooManyProducers(_)
             | Self::Rejected(_)
             | Self::RequestIdReused
             | Self::CircuitOpen { .. }

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stead_model::{
-    Address, Effect, EffectId, EntityType, Event, EventQueueId, FeedPosition, RecordedEvent,
-    Rejection, RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, Term,
-    TimerId, TimerPosition, TimerSchedule, TimestampMs, TraceContext, TypeVersion,
+    Address, Effect, EffectId, EntityType, EntryId, Event, EventQueueId, FeedPosition,
+    ProducerName, ProducerState, RecordedEvent, Rejection, RequestDigest, RequestId,
+    SequenceNumber, SubscriptionCursor, SubscriptionId, Term, TimerId, TimerPosition,
+    TimerSchedule, TimestampMs, TraceContext, TypeVersion,
 };
 
 /// Reads what has been applied to the partition's store. Only [`Self::feed`] may show more.
@@ -77,6 +78,9 @@ pub trait StoreReader {
     /// Whether an entity has a marked deletion after it requested an effect.
     fn is_deleted_after(&self, address: &Address, effect: EffectId) -> Result<bool, StoreFault>;
 
+    /// All producers.
+    fn producers(&self) -> Result<Vec<(ProducerName, ProducerState)>, StoreFault>;
+
     /// The event queues whose new events the store parks.
     fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault>;
 
@@ -106,6 +110,8 @@ pub struct FeedPage {
     pub position: FeedPosition,
     /// Whether there are no further events at present.
     pub is_last: bool,
+    /// The latest log entry that has dropped an event of the type after the reader's position. The default if there is none.
+    pub last_drop: EntryId,
     /// Whether the feed was read up to the last committed entry, and not only up to the last applied entry.
     pub is_from_log: bool,
 }

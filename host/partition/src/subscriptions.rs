@@ -66,6 +66,8 @@ struct FeedReader {
     position: Option<FeedPosition>,
     /// The epoch of `position`.
     epoch: u32,
+    /// The latest drop of events that precedes the start of this reader, or was reported.
+    known_drop: EntryId,
     /// The last cursor that was appended to the log.
     recorded: SubscriptionCursor,
     /// The messages for events before `position` that no appended log entry has.
@@ -108,6 +110,7 @@ impl Subscriptions {
                 subscription: Some(subscription),
                 position: None,
                 epoch: 0,
+                known_drop: EntryId::default(),
                 recorded: SubscriptionCursor::default(),
                 messages: Vec::new(),
                 in_flight: None,
@@ -213,6 +216,10 @@ impl Subscriptions {
                 // The deployment of the event's version causes the next turn.
                 continue;
             }
+            // A subscription that starts at the beginning gets what is still stored.
+            if page.last_drop > reader.known_drop && position != FeedPosition::default() {
+                self.problems.push(gap(subscription));
+            }
             let caused = page.events.iter().filter_map(|event| {
                 let effect = subscription
                     .effect(&event.recorded, event.term, names)
@@ -228,6 +235,7 @@ impl Subscriptions {
                 is_failover && self.planted_bug == Some(PlantedBug::EventSkippedAfterFailover);
             reader.messages = caused.skip(usize::from(skips)).collect();
             reader.position = Some(page.position);
+            reader.known_drop = reader.known_drop.max(page.last_drop);
             // From a later position, the next read may reach the log.
             reader.is_behind_log = !page.is_from_log && page.position == position;
             let end = if page.is_from_log { applied.max(self.committed) } else { applied };
@@ -312,6 +320,16 @@ fn skipped(
         subscription: subscription.id.clone(),
         kind: ProblemKind::Skipped,
         error: format!("event {} of {}: {error}", recorded.sequence, recorded.from),
+    }
+}
+
+fn gap(DeployedSubscription { id, source, .. }: &DeployedSubscription) -> SubscriptionProblem {
+    SubscriptionProblem {
+        subscription: id.clone(),
+        kind: ProblemKind::Skipped,
+        error: format!(
+            "retention has dropped events of {source} before they were read; raise `events-behind-snapshot` of {source}"
+        ),
     }
 }
 

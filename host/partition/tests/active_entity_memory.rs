@@ -12,8 +12,9 @@ use std::{
 use bytes::Bytes;
 use stead_model::{
     Address, Attempt, Command, Description, EffectId, EntityId, EntityRequest, EntityType, Event,
-    EventQueueId, FeedPosition, Manifest, Operation, Origin, Outcome, Query, Rejection, RequestId,
-    SequenceNumber, SubscriptionCursor, SubscriptionId, Term, TimestampMs, TypeVersion,
+    EventQueueId, FeedPosition, Manifest, Operation, Origin, Outcome, ProducerName, ProducerState,
+    Query, Rejection, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId, Term,
+    TimestampMs, TypeVersion,
 };
 use stead_partition::{
     Action, Deployment, DueTimer, Engine, EngineConfig, EngineContext, EntityRecord, FeedPage,
@@ -125,6 +126,10 @@ impl Guests for EmptyGuests {
 struct EmptyStore;
 
 impl StoreReader for EmptyStore {
+    fn producers(&self) -> Result<Vec<(ProducerName, ProducerState)>, StoreFault> {
+        Ok(Vec::new())
+    }
+
     fn blocked_queues(&self) -> Result<Vec<EventQueueId>, StoreFault> {
         Ok(Vec::new())
     }
@@ -140,7 +145,13 @@ impl StoreReader for EmptyStore {
         _: usize,
         _: usize,
     ) -> Result<FeedPage, StoreFault> {
-        Ok(FeedPage { events: vec![], position, is_last: true, is_from_log: false })
+        Ok(FeedPage {
+            events: vec![],
+            position,
+            is_last: true,
+            last_drop: Default::default(),
+            is_from_log: false,
+        })
     }
 
     fn event_version(

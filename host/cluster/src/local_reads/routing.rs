@@ -174,6 +174,7 @@ fn passed_over(error: CallError) -> Result<ReplicaAnswer, CallError> {
         | CallError::NotPrimary { .. } => Ok(ReplicaAnswer::TooStale),
         CallError::Rejected(_)
         | CallError::KeyReused(_)
+        | CallError::TooManyProducers(_)
         | CallError::MailboxFull { .. }
         | CallError::CircuitOpen { .. }
         | CallError::OutcomeUnknown { .. }

@@ -15,6 +15,7 @@ pub mod commits;
 pub mod component;
 pub mod dead_letters;
 pub mod deferred_command;
+pub mod delete_producer;
 pub mod discard_snapshot;
 pub mod drain;
 pub mod end_cut;
@@ -22,6 +23,7 @@ pub mod entities;
 pub mod entity_status;
 pub mod events;
 pub mod feed;
+pub mod feed_with_drops;
 pub mod force_single_voter;
 pub mod format_level;
 pub mod group_statuses;
@@ -34,6 +36,7 @@ pub mod node_region;
 pub mod pipelined_messages;
 pub mod placement_step;
 pub mod prefer_regions;
+pub mod producers;
 pub mod query;
 pub mod read_index;
 pub mod read_replica;
@@ -42,6 +45,7 @@ pub mod remove_nodes;
 pub mod resolve_dead_letter;
 pub mod retain_log;
 pub mod retain_standby_log;
+pub mod run;
 pub mod snapshot;
 mod standby;
 pub mod store_component;
@@ -184,4 +188,8 @@ requests! {
     prefer_regions::PreferRegions => regions,
     StandbyRequest => standby,
     retain_standby_log::RetainStandbyLog => groups,
+    run::Run => entities,
+    producers::Producers => entities,
+    delete_producer::DeleteProducer => entities,
+    feed_with_drops::FeedWithDrops => entities,
 }

@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 use stead_api as api;
 use stead_model::{
     Address, ComponentHash, EffectId, EntityType, EntryId, FeedPosition, FormatLevel, LogIndex,
-    NodeId, PartitionId, Rejection, RequestId, SequenceNumber, SubscriptionId, TimestampMs,
-    TypeVersion, ViewName,
+    NodeId, PartitionId, ProducerName, ProducerSequence, Rejection, RequestId, SequenceNumber,
+    SubscriptionId, TimestampMs, TypeVersion, ViewName,
 };
 
 use super::Wire;
 
 /// Defines the form of each API struct with the same name. Names don't travel, but the golden file's values are derived
-/// from them.
+/// from them. The fields after a semicolon are newer than the form. They don't travel in it, and get their default.
 macro_rules! structs {
-    ($($(#[$names:meta])? $name:ident { $($field:ident: $kind:ty),* $(,)? })*) => {$(
+    ($($(#[$names:meta])? $name:ident { $($field:ident: $kind:ty),* $(,)? $(; $($newer:ident),*)? })*) => {$(
         #[derive(Debug, Clone, Serialize, Deserialize)]
         $(#[$names])?
         pub struct $name {
@@ -35,7 +35,7 @@ macro_rules! structs {
             }
 
             fn from_wire(form: $name) -> Self {
-                Self { $($field: Wire::from_wire(form.$field)),* }
+                Self { $($field: Wire::from_wire(form.$field),)* $($($newer: Default::default()),*)? }
             }
         }
     )*};
@@ -74,6 +74,10 @@ macro_rules! enums {
 
 structs! {
     CommandReply { body: Vec<u8>, sequence: SequenceNumber, request: RequestId, replayed: bool }
+    ProducerStatus {
+        name: ProducerName, sequence: ProducerSequence, partitions: u16, created_at: TimestampMs,
+        updated_at: TimestampMs,
+    }
     StoredEvent {
         sequence: SequenceNumber, name: String, recorded_at: TimestampMs, version: TypeVersion, body: Vec<u8>,
         cause: Option<api::Cause>,
@@ -85,10 +89,10 @@ structs! {
     EntitySnapshot { sequence: SequenceNumber, version: TypeVersion, stored_at: TimestampMs, state: Vec<u8> }
     FeedQuery {
         partition: PartitionId, after: FeedPosition, types: BTreeSet<EntityType>, count_max: u64, bytes_max: u64,
-        wait_ms: u64, needs_read_index: bool,
+        wait_ms: u64, needs_read_index: bool; needs_drops, shows_dropped
     }
     FeedEvent { position: FeedPosition, address: Address, event: api::StoredEvent }
-    FeedPage { events: Vec<api::FeedEvent>, position: FeedPosition, is_last: bool }
+    FeedPage { events: Vec<api::FeedEvent>, position: FeedPosition, is_last: bool; last_drop }
     AckId { partition: PartitionId, effect: EffectId }
     Acknowledgement { ack_id: api::AckId, rejection: Option<String> }
     LeasedEvent { ack_id: api::AckId, cloud_event: Arc<str> }
@@ -154,6 +158,11 @@ enums! {
         LeadersCrashed(nodes: Vec<NodeId>),
         EngineCrashed,
         NotPrimary { primary: Option<String> },
+        TooManyProducers(count: u64),
+    }
+    RunReply {
+        Reply { body: Vec<u8>, sequence: SequenceNumber, replayed: bool },
+        Duplicate,
     }
     DeployError {
         Component(reason: String),

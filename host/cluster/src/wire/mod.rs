@@ -71,7 +71,7 @@ own_form!(
     model::TimerFailure,
     model::TimestampMs
 );
-own_form!(model::TypeVersion, model::ViewName);
+own_form!(model::ProducerName, model::ProducerSequence, model::TypeVersion, model::ViewName);
 
 /// Implements [`Wire`] for a container. The expression converts each element with the function that it is given.
 macro_rules! containers {

@@ -13,7 +13,6 @@ use bytes::Bytes;
 use futures::{Stream, stream};
 use http::{StatusCode, header::CONTENT_TYPE};
 use serde::Serialize;
-use stead_api::CallError;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
 use super::{AdminInner, AdminState, extract::AdminResult};
@@ -27,10 +26,7 @@ use crate::{
 /// Events that a client follows.
 pub trait EventSource: Send + 'static {
     /// Returns the next events as lines, and advances the position. Empty if there are none.
-    fn read(
-        &mut self,
-        admin: &AdminInner,
-    ) -> impl Future<Output = Result<Vec<u8>, CallError>> + Send;
+    fn read(&mut self, admin: &AdminInner) -> impl Future<Output = AdminResult<Vec<u8>>> + Send;
 
     /// Waits until there may be more events.
     fn wait(&mut self, admin: &AdminInner) -> impl Future<Output = ()> + Send;
@@ -49,7 +45,7 @@ pub async fn follow(admin: AdminState, mut source: impl EventSource) -> AdminRes
             .retry_after_ms(1_000)
     })?;
     // Reading the first events now turns an error into an HTTP status instead of a line.
-    let first = source.read(&admin).await.map_err(|error| admin.call_problem(error))?;
+    let first = source.read(&admin).await?;
     let follower = Follower { admin, source, first: Some(first), _permit: permit };
     let body = Body::from_stream(lines(follower));
     Ok(([(CONTENT_TYPE, "application/x-ndjson")], [NO_BUFFERING], body).into_response())
@@ -62,8 +58,7 @@ fn lines(
         let mut follower = follower?;
         match follower.next_lines().await? {
             Ok(lines) => Some((Ok(Bytes::from(lines)), Some(follower))),
-            Err(error) => {
-                let problem = follower.admin.call_problem(error);
+            Err(problem) => {
                 let mut object = ObjectWriter::new();
                 object.raw("problem", &problem.to_json());
                 let mut line = object.finish();
@@ -85,7 +80,7 @@ struct Follower<E> {
 
 impl<E: EventSource> Follower<E> {
     /// Waits for the next events or heartbeat. Returns `None` when the server stops.
-    async fn next_lines(&mut self) -> Option<Result<Vec<u8>, CallError>> {
+    async fn next_lines(&mut self) -> Option<AdminResult<Vec<u8>>> {
         let mut phase = self.admin.phase.clone();
         let interval = Duration::from_millis(self.admin.options.heartbeat_ms.max(1));
         let heartbeat_at = Instant::now() + interval;

@@ -9,7 +9,7 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use stead_api::{CallError, Cause, StoredEvent};
+use stead_api::{Cause, StoredEvent};
 use stead_model::{
     Address, EntityType, SequenceNumber, TimestampMs, TypeVersion, is_json, media_type,
 };
@@ -123,9 +123,10 @@ struct EntityEvents {
 }
 
 impl EventSource for EntityEvents {
-    async fn read(&mut self, admin: &AdminInner) -> Result<Vec<u8>, CallError> {
+    async fn read(&mut self, admin: &AdminInner) -> AdminResult<Vec<u8>> {
         let range = self.next..=u64::MAX;
-        let page = admin.service.events(self.address.clone(), range, FOLLOWED_MAX).await?;
+        let page = admin.service.events(self.address.clone(), range, FOLLOWED_MAX).await;
+        let page = page.map_err(|error| admin.call_problem(error))?;
         self.next = page.events.last().map_or(self.next, |event| event.sequence.next().get());
         let writer = EventWriter::new(admin, &self.address.entity_type);
         Ok(event_stream::to_lines(page.events.into_iter().map(|event| writer.write(event))))

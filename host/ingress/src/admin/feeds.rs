@@ -13,8 +13,8 @@ use axum::{
 };
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
-use stead_api::{CallError, FeedEvent};
-use stead_feed::{Cursor, Feed, FeedError, FollowedPage, Follower};
+use stead_api::{CallError, FeedEvent, FeedPage};
+use stead_feed::{Cursor, Feed, FeedError, FollowedPage, Follower, KnownDrops};
 use stead_model::{
     AddressError, Backoff, EntityType, Event, FeedPosition, FeedPositionError, PartitionId,
 };
@@ -26,7 +26,7 @@ use super::{
     events::{self, EventWriter},
     extract::{AdminResult, QueryParameters},
 };
-use crate::{problem::Problem, routes::routes};
+use crate::{feed_pages::events_dropped, problem::Problem, routes::routes};
 
 pub fn routes() -> AdminRoutes {
     routes![list]
@@ -57,6 +57,9 @@ pub struct Selection {
     /// Whether to include deletions. They repeat sequence numbers, which other clients may not expect.
     #[serde(default)]
     deletions: bool,
+    /// Whether the response is the error `events-dropped` if retention has dropped events after the position.
+    #[serde(default, rename = "refuse-gaps")]
+    refuses_gaps: bool,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -64,6 +67,8 @@ pub struct Selection {
 struct FeedList {
     position: String,
     is_last: bool,
+    /// Whether retention has dropped events after the request's position, in this page or beyond it.
+    has_gap: bool,
     events: Vec<FeedEntry>,
 }
 
@@ -97,6 +102,10 @@ pub async fn list(
         count_max: selection.limit.unwrap_or(PAGE_SIZE_DEFAULT).clamp(1, PAGE_SIZE_MAX),
         ..Feed::of_service(Arc::clone(&admin.service))
     };
+    let mut gaps = GapCheck {
+        known_drops: KnownDrops::of_positions([(partition, after)]),
+        is_error: selection.refuses_gaps,
+    };
     if selection.follow {
         if selection.limit.is_some() {
             return Err(Problem::bad_request(
@@ -105,14 +114,15 @@ pub async fn list(
             ));
         }
         let followed =
-            FollowedFeed::start(feed, Cursor::at(after, [partition]), selection.deletions);
+            FollowedFeed::start(feed, Cursor::at(after, [partition]), selection.deletions, gaps);
         let followed = followed.await.map_err(|error| feed_problem(&admin, error))?;
         return event_stream::follow(admin, followed).await;
     }
     let page = feed.page(partition, after).await.map_err(|error| feed_problem(&admin, error))?;
+    let has_gap = gaps.check(partition, &page)?;
     let (position, is_last) = (page.position.to_string(), page.is_last);
     let events = entries(&admin, page.events, selection.deletions);
-    Ok(Json(FeedList { position, is_last, events }).into_response())
+    Ok(Json(FeedList { position, is_last, has_gap, events }).into_response())
 }
 
 fn entries(admin: &AdminInner, mut events: Vec<FeedEvent>, has_deletions: bool) -> Vec<FeedEntry> {
@@ -134,7 +144,7 @@ fn position(text: Option<&str>) -> AdminResult<FeedPosition> {
     })
 }
 
-fn types(text: Option<&str>) -> AdminResult<BTreeSet<EntityType>> {
+pub(super) fn types(text: Option<&str>) -> AdminResult<BTreeSet<EntityType>> {
     let names = text.into_iter().flat_map(|text| text.split(','));
     let types = names.map(|name| {
         name.parse().map_err(|error: AddressError| {
@@ -156,8 +166,25 @@ fn feed_problem(admin: &AdminInner, error: FeedError) -> Problem {
     Problem::new(StatusCode::GONE, "position-lost", detail)
 }
 
+/// Finds the gaps of one request.
+struct GapCheck {
+    known_drops: KnownDrops,
+    is_error: bool,
+}
+
+impl GapCheck {
+    /// Whether a page reveals a gap that the client accepts.
+    fn check(&mut self, partition: PartitionId, page: &FeedPage) -> AdminResult<bool> {
+        match self.known_drops.pass(partition, page) {
+            true if self.is_error => Err(events_dropped(partition, "omit `refuse-gaps`")),
+            has_gap => Ok(has_gap),
+        }
+    }
+}
+
 /// A feed that a client follows.
 struct FollowedFeed {
+    gaps: GapCheck,
     has_deletions: bool,
     follower: Follower,
     /// What the client gets next.
@@ -168,25 +195,32 @@ struct FollowedFeed {
 
 impl FollowedFeed {
     /// Reads the first page, so that an error becomes an HTTP status instead of a line.
-    async fn start(feed: Feed, cursor: Cursor, has_deletions: bool) -> Result<Self, FeedError> {
+    async fn start(
+        feed: Feed,
+        cursor: Cursor,
+        has_deletions: bool,
+        gaps: GapCheck,
+    ) -> Result<Self, FeedError> {
         let (bytes_max, read_delay) = (FOLLOWED_BYTES_MAX, Duration::ZERO);
         let feed = Feed { bytes_max, confirms_end: false, read_delay, retry: RETRY, ..feed };
         let mut follower = feed.follow(cursor).expect("the route has checked the partition");
         let next = Some(Ok(follower.next_attempt().await?));
-        Ok(Self { has_deletions, follower, next, has_failed: false })
+        Ok(Self { gaps, has_deletions, follower, next, has_failed: false })
     }
 }
 
 impl EventSource for FollowedFeed {
-    async fn read(&mut self, admin: &AdminInner) -> Result<Vec<u8>, CallError> {
-        let page = match self.next.take() {
+    async fn read(&mut self, admin: &AdminInner) -> AdminResult<Vec<u8>> {
+        let FollowedPage { partition, page, .. } = match self.next.take() {
             None => return Ok(Vec::new()),
-            Some(Ok(read)) => read.page,
-            Some(Err(FeedError::Unavailable(error))) => return Err(error),
+            Some(Ok(read)) => read,
+            Some(Err(FeedError::Unavailable(error))) => return Err(admin.call_problem(error)),
             Some(Err(FeedError::Lost(_))) => {
-                return Err(CallError::unavailable("the last event was lost with a quorum"));
+                let error = CallError::unavailable("the last event was lost with a quorum");
+                return Err(admin.call_problem(error));
             }
         };
+        self.gaps.check(partition, &page)?;
         let events = entries(admin, page.events, self.has_deletions);
         if events.is_empty() && !page.is_last {
             // A heartbeat, because the search for matching events may take long.

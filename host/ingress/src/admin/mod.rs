@@ -19,8 +19,10 @@ mod events;
 mod extract;
 mod feeds;
 mod hidden_routes;
+mod merged_feed;
 mod openapi;
 mod primary_only;
+mod producers;
 mod reader_warnings;
 mod snapshots;
 mod standby;
@@ -49,7 +51,9 @@ use tower::ServiceExt;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::{
-    AdminOptions, ConnectionCounts, monitoring,
+    AdminOptions, ConnectionCounts,
+    feed_pages::FeedPages,
+    monitoring,
     problem::{Problem, has_trailing_slash},
     request_body::BodyBudget,
     server::{self, Handler, Listener, Phase},
@@ -84,6 +88,7 @@ fn serve<'a>(
             let service = service.await;
             let (router, handlers) = routes(Arc::clone(&service)).split_for_parts();
             let admin = Arc::new(AdminInner {
+                feed_pages: FeedPages::new(Arc::clone(&service), seen.clone()),
                 service,
                 description: openapi::Description::new(&handlers),
                 body_budget: BodyBudget::new(&options.bodies),
@@ -113,6 +118,7 @@ struct AdminInner {
     description: openapi::Description,
     body_budget: Arc<BodyBudget>,
     followers: Arc<Semaphore>,
+    feed_pages: FeedPages,
     options: AdminOptions,
     phase: watch::Receiver<Phase>,
 }
@@ -140,10 +146,12 @@ fn routes(service: Arc<dyn Service>) -> AdminRoutes {
         .merge(events::routes())
         .merge(snapshots::routes())
         .merge(feeds::routes())
+        .merge(merged_feed::routes())
         .merge(traces::routes())
         .merge(timers::routes())
         .merge(dead_letters::routes())
         .merge(subscriptions::routes())
+        .merge(producers::routes())
         .merge(views::routes())
         .merge(collections::routes())
         .merge(openapi::routes())

@@ -5,15 +5,10 @@
 
 mod merge;
 mod query_string;
-mod schema;
 
 pub use merge::merge;
 pub use query_string::{QueryArgument, parse_query_string};
-pub use schema::Fields;
-
-/// Describes why an argument is malformed, in a sentence.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ArgumentError(pub String);
+pub use stead_schemas::{ArgumentError, Fields};
 
 /// A field of an argument: the name, and the value as JSON.
 pub type Field = (String, Vec<u8>);

@@ -30,14 +30,28 @@ pub fn build(
         false => body,
     };
     let argument = combine(operation, path_fields, query, body)?;
+    check_depth(operation, &argument.bytes)?;
+    Ok(argument)
+}
+
+/// Checks an argument that is given as bytes, without a path or a query string.
+pub fn check_bytes(operation: &OperationEntry, bytes: &[u8]) -> Result<(), Problem> {
+    if operation.takes_json && !bytes.is_empty() {
+        json::check(bytes).map_err(|error| malformed_body(&error))?;
+    }
+    Ok(())
+}
+
+/// Checks the nesting of an argument that the entity may parse as JSON.
+pub fn check_depth(operation: &OperationEntry, argument: &[u8]) -> Result<(), Problem> {
     let may_be_parsed = operation.takes_json || operation.request_type.is_empty();
-    if may_be_parsed && json::is_deeper_than(&argument.bytes, DEPTH_MAX) {
+    if may_be_parsed && json::is_deeper_than(argument, DEPTH_MAX) {
         return Err(Problem::bad_request(
             "malformed-body",
             format!("the JSON has more than {DEPTH_MAX} levels"),
         ));
     }
-    Ok(argument)
+    Ok(())
 }
 
 fn combine(
@@ -49,10 +63,7 @@ fn combine(
     let query = query.filter(|query| !query.is_empty());
     let fields = match query {
         None if path_fields.is_empty() => {
-            if operation.takes_json && !body.bytes.is_empty() {
-                json::check(&body.bytes).map_err(|error| malformed_body(&error))?;
-            }
-            return Ok(body);
+            return check_bytes(operation, &body.bytes).map(|()| body);
         }
         None => path_fields,
         Some(query) => {

@@ -1,7 +1,7 @@
 //! The entity endpoints: commands and queries, at `/entities/…` and at custom routes.
 //!
 //! Queries of views are at `/views/…`, see [`view_queries`], and events at `/events/…`, see [`public_events`].
-//! [`consumer_groups`] serves `/consumer-groups/…`, and [`collections`] serves `/collections/…`. [`grpc`] and [`mcp`] are
+//! [`batch`] serves `/batch`, [`consumer_groups`] serves `/consumer-groups/…`, and [`collections`] serves `/collections/…`. [`grpc`] and [`mcp`] are
 //! other protocols for the same commands and queries, and [`openapi`] describes them.
 //!
 //! [`request`] handles a request: it resolves the [`target`], checks the [`headers`], reads the
@@ -11,6 +11,7 @@
 
 mod access;
 mod argument;
+mod batch;
 mod collections;
 mod consumer_groups;
 mod custom_routes;
@@ -21,6 +22,7 @@ mod ingress_body;
 mod local_reads;
 mod mcp;
 mod openapi;
+mod producer;
 mod public_events;
 mod reply;
 mod request;
@@ -43,6 +45,7 @@ pub use self::custom_routes::{RouteError, check_routes};
 use self::{ingress_body::IngressBody, type_table::TypeTableCache};
 use crate::{
     ConnectionCounts, IngressOptions,
+    feed_pages::FeedPages,
     problem::{Problem, has_trailing_slash},
     request_body::BodyBudget,
     server::{self, Handler, Listener, Phase},
@@ -125,6 +128,7 @@ struct Ingress {
     /// Limits the clients that follow events or whole collections.
     event_followers: Arc<Semaphore>,
     recent_events: public_events::RecentEventsByType,
+    feed_pages: FeedPages,
     /// Limits the reads for clients that follow events and are behind.
     feed_reads: Arc<Semaphore>,
     /// Limits the clients that look for the ends of the feeds.
@@ -151,6 +155,7 @@ impl Ingress {
             public_events::FOLLOWERS_MAX.min(options.connections.connections_max.div_ceil(4));
         let event_followers = Arc::new(Semaphore::new(event_followers));
         Self {
+            feed_pages: FeedPages::new(Arc::clone(&service), phase.clone()),
             service,
             type_table,
             body_budget,
@@ -193,6 +198,8 @@ impl Handler for Ingress {
                 .or_else(|problem| reconnection(problem, &request))
         } else if let Some(found) = collections::find(&self, path) {
             Box::pin(collections::handle(&self, request, found)).await
+        } else if batch::serves(&self, &request) {
+            Box::pin(batch::handle(&self, request)).await
         } else if path.starts_with(consumer_groups::PREFIX) {
             Box::pin(consumer_groups::handle(&self, request)).await
         } else if path.trim_end_matches('/') == mcp::PATH {

@@ -16,7 +16,7 @@ use stead_model::{Address, Attempt, Command, EntityType, Origin, Query, RequestI
 use stead_telemetry::{RequestSpan, trace_state};
 
 use super::{
-    Ingress, access, argument, deferred, headers, local_reads,
+    Ingress, access, argument, deferred, headers, local_reads, producer,
     reply::reply_response,
     target::{self, Target},
     type_entry::{OperationEntry, OperationKind},
@@ -102,6 +102,10 @@ async fn call_entity(
         OperationKind::Command => (headers::request_id(&head.headers)?, None),
         OperationKind::Query => (None, local_reads::freshness(&head.headers)?),
     };
+    let produced = match operation.kind {
+        OperationKind::Command => producer::of_request(&head.headers)?,
+        OperationKind::Query => None,
+    };
     let mut trace = headers::trace(&head.headers);
     let has_traceparent = trace.is_some();
     let is_deferred = deferred::is_preferred(&head.headers);
@@ -120,8 +124,19 @@ async fn call_entity(
     // Its parts share the connection's read buffer, which can now be used again.
     drop(head);
     let entity = address.clone();
-    let mut result = match operation.kind {
-        OperationKind::Command => {
+    let mut result = match (operation.kind, produced) {
+        (_, Some((producer, sequence))) => {
+            let producer = producer::stored_name(producer, caller.as_ref());
+            let (request_id, origin) = producer::identify(producer, sequence);
+            let command = Command { address, name, body, request_id, origin, trace, principal };
+            // Boxed, so that other requests don't reserve memory for it.
+            match Box::pin(producer::call(ingress, command, deadline)).await {
+                Ok(Some(reply)) => Ok(command_response(operation, reply)),
+                Ok(None) => Ok(producer::duplicate_response()),
+                Err(error) => Err(producer::problem(error, &table.type_names)),
+            }
+        }
+        (OperationKind::Command, None) => {
             if is_deferred {
                 deferred::check_size(&body)?;
             }
@@ -147,7 +162,7 @@ async fn call_entity(
             };
             call_command(ingress, table, operation, command, request_id, deadline).await
         }
-        OperationKind::Query => {
+        (OperationKind::Query, None) => {
             let query = Query { address, name, body, principal };
             match freshness {
                 None => call_query(ingress, table, operation, query, deadline).await,
@@ -191,7 +206,7 @@ fn add_leader(
 }
 
 /// The id of a command without an idempotency key. The caller can retry with it.
-fn generate_request_id() -> RequestId {
+pub fn generate_request_id() -> RequestId {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = TimestampMs(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
     RequestId::generate(now, rand::random())

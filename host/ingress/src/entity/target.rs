@@ -104,13 +104,7 @@ fn resolve_topic<'a>(
     rest: &str,
 ) -> Result<Target<'a>, Problem> {
     let (name, key) = rest.split_once('/').unwrap_or((rest, topic::DEFAULT_KEY));
-    if !table.entity_type(name).is_some_and(|entry| entry.is_topic) {
-        let detail = format!(
-            "there is no topic {:?}; `stead deploy --topic NAME` creates a topic",
-            truncate(name)
-        );
-        return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-topic", detail));
-    }
+    find_topic(table, name)?;
     resolve_standard_route(
         table,
         method,
@@ -171,7 +165,20 @@ pub(super) fn find_type<'a>(
     }
 }
 
-fn find_operation<'a>(
+pub(super) fn find_topic<'a>(
+    table: &'a TypeTable,
+    name: &str,
+) -> Result<&'a Arc<TypeEntry>, Problem> {
+    table.entity_type(name).filter(|entry| entry.is_topic).ok_or_else(|| {
+        let detail = format!(
+            "there is no topic {:?}; `stead deploy --topic NAME` creates a topic",
+            truncate(name)
+        );
+        Problem::new(StatusCode::NOT_FOUND, "unknown-topic", detail)
+    })
+}
+
+pub(super) fn find_operation<'a>(
     entity_type: &'a TypeEntry,
     method: &Method,
     name: &str,

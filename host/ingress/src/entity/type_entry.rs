@@ -46,6 +46,8 @@ pub struct OperationEntry {
     pub takes_json: bool,
     /// The content type of the reply, if the type declares one.
     pub reply_type: Option<HeaderValue>,
+    /// Whether the reply is JSON.
+    pub replies_json: bool,
     /// The fields of the argument.
     pub fields: Fields,
 }
@@ -127,6 +129,7 @@ impl OperationEntry {
             name: operation.name.as_str().into(),
             takes_json: is_json(&request_type),
             request_type,
+            replies_json: reply_type.is_none_or(|text| is_json(&media_type(text))),
             reply_type: reply_type.and_then(|text| HeaderValue::from_str(text).ok()),
             fields: Fields::from_schema(operation.request_schema.as_deref()),
         }

@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use stead_model::{
-    Cause, MessageId, RequestId, Sender, SpanId, TimerId, TimestampMs, TraceContext, TraceId,
+    Cause, MessageId, ProducerSequence, RequestId, Sender, SpanId, TimerId, TimestampMs,
+    TraceContext, TraceId,
 };
 
 use super::{
@@ -28,6 +29,7 @@ enum RequestRecord<'a> {
     Generated(Bytes16),
     Message(StreamRecord, EntryPlaceRecord),
     Timer { name: &'a str, set_by: EntryPlaceRecord, due: u64 },
+    Produced { producer: u64, sequence: (u64, u64) },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -82,6 +84,9 @@ impl<'a> CauseRecord<'a> {
                     set_by: timer.set_by.into(),
                     due: timer.due.get(),
                 },
+                RequestId::Produced(producer, ProducerSequence(first, second)) => {
+                    RequestRecord::Produced { producer: *producer, sequence: (*first, *second) }
+                }
             },
             command: &cause.command,
             sender: match &cause.sender {
@@ -106,6 +111,9 @@ impl<'a> CauseRecord<'a> {
                 set_by: set_by.into(),
                 due: TimestampMs(due),
             })),
+            RequestRecord::Produced { producer, sequence: (first, second) } => {
+                RequestId::Produced(producer, ProducerSequence(first, second))
+            }
         };
         let sender = match self.sender {
             SenderRecord::Client => Sender::Client,

@@ -3,14 +3,14 @@
 use serde::{Deserialize, Serialize};
 use stead_model::{
     Effect, EffectId, Entry, EntryId, Event, EventMessage, Item, Lifecycle, LogIndex, OutcomeItem,
-    PartitionId, RejectionItem, RequestDigest, SequenceNumber, SnapshotItem, Term, TimestampMs,
-    TypeVersion,
+    PartitionId, ProducerName, RejectionItem, RequestDigest, SequenceNumber, SnapshotItem, Term,
+    TimestampMs, TypeVersion,
 };
 
 use super::{
     Bytes, Bytes16, DecodeError,
     cause::{CauseRecord, TraceRecord},
-    ids::{AddressRecord, CursorRecord, EntryPlaceRecord, StreamRecord},
+    ids::{AddressRecord, CursorRecord, EntryPlaceRecord, ProducerRecord, StreamRecord},
     store::RejectionRecord,
 };
 
@@ -75,6 +75,8 @@ enum ItemRecord<'a> {
         name: &'a str,
         due: Option<u64>,
     },
+    DropMark,
+    Producer(&'a str, Option<ProducerRecord>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -197,6 +199,7 @@ fn item_record(item: &Item) -> ItemRecord<'_> {
             messages: messages.iter().map(event_message_record).collect(),
         },
         Item::DeletionMark => ItemRecord::DeletionMark,
+        Item::DropMark => ItemRecord::DropMark,
         Item::Rejection(item) => ItemRecord::Rejection {
             address: (&item.address).into(),
             key: &item.key,
@@ -207,6 +210,7 @@ fn item_record(item: &Item) -> ItemRecord<'_> {
         Item::TimerDue { address, name, due } => {
             ItemRecord::TimerDue { address: address.into(), name, due: due.map(TimestampMs::get) }
         }
+        Item::Producer(name, state) => ItemRecord::Producer(name.as_str(), state.map(Into::into)),
     }
 }
 
@@ -311,6 +315,7 @@ fn item_of(record: ItemRecord<'_>) -> Result<Item, DecodeError> {
             messages: messages.into_iter().map(event_message).collect::<Result<_, _>>()?,
         },
         ItemRecord::DeletionMark => Item::DeletionMark,
+        ItemRecord::DropMark => Item::DropMark,
         ItemRecord::Rejection { address, key, digest, expires, rejection } => {
             Item::Rejection(RejectionItem {
                 address: address.try_into()?,
@@ -325,5 +330,8 @@ fn item_of(record: ItemRecord<'_>) -> Result<Item, DecodeError> {
             name: name.into(),
             due: due.map(TimestampMs),
         },
+        ItemRecord::Producer(name, state) => {
+            Item::Producer(ProducerName::stored(name), state.map(Into::into))
+        }
     })
 }

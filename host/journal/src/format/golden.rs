@@ -143,7 +143,7 @@ fn cause(request: &RequestId) -> Cause {
     let context = |parent, is_sampled| TraceContext { trace_id: TraceId(NODE), parent, is_sampled };
     let (sender, trace) = match request {
         RequestId::Caller(_) => (Sender::Client, Some(context(Some(SpanId(300)), true))),
-        RequestId::Generated(_) => (Sender::Client, None),
+        RequestId::Generated(_) | RequestId::Produced(..) => (Sender::Client, None),
         RequestId::Message(id) if id.stream.is_response => {
             (Sender::Response, Some(context(None, false)))
         }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use stead_model::{
     Address, EffectId, EntityId, EntityType, EntryId, FeedPosition, LogIndex, MessageStream,
-    PartitionId, SubscriptionCursor, Term,
+    PartitionId, ProducerSequence, ProducerState, SubscriptionCursor, Term, TimestampMs,
 };
 
 use super::DecodeError;
@@ -81,6 +81,25 @@ impl TryFrom<AddressRecord<'_>> for Address {
         let entity_type = EntityType::new(record.entity_type);
         let address = entity_type.and_then(|of| Ok(Self::new(of, EntityId::new(record.id)?)));
         address.map_err(|error| DecodeError::Invalid(error.to_string()))
+    }
+}
+
+/// What a partition knows of a producer.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ProducerRecord {
+    sequence: (u64, u64),
+    created_at: u64,
+}
+
+impl From<ProducerState> for ProducerRecord {
+    fn from(ProducerState { sequence, created_at }: ProducerState) -> Self {
+        Self { sequence: (sequence.0, sequence.1), created_at: created_at.get() }
+    }
+}
+
+impl From<ProducerRecord> for ProducerState {
+    fn from(ProducerRecord { sequence: (first, second), created_at }: ProducerRecord) -> Self {
+        Self { sequence: ProducerSequence(first, second), created_at: TimestampMs(created_at) }
     }
 }
 

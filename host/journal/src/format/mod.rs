@@ -62,6 +62,8 @@ pub(crate) enum Kind {
     BlockedQueue = 27,
     ParkedEvent = 28,
     Rejection = 29,
+    Drop = 40,
+    Producer = 30,
     /// Rows that are sent to another node; never on disk.
     Rows = 19,
 }

@@ -27,34 +27,51 @@ impl PartitionLog {
         filter: &FeedFilter,
         limits: FeedLimits,
     ) -> Option<FeedPage> {
+        let needs_store =
+            |item: &Item| !shows_dropped && (purged_type(item).is_some() || drops_events(item));
+        self.cached_feed_without(needs_store, after, filter, limits)
+    }
+
+    /// Like [`Self::cached_feed`], with the events that retention has dropped, but never with those of a purged entity.
+    #[must_use]
+    pub fn cached_feed_before_retention(
+        &self,
+        after: FeedPosition,
+        filter: &FeedFilter,
+        limits: FeedLimits,
+    ) -> Option<FeedPage> {
+        let needs_store = |item: &Item| purged_type(item).is_some_and(|name| filter.accepts(name));
+        self.cached_feed_without(needs_store, after, filter, limits)
+    }
+
+    fn cached_feed_without(
+        &self,
+        needs_store: impl Fn(&Item) -> bool,
+        after: FeedPosition,
+        filter: &FeedFilter,
+        limits: FeedLimits,
+    ) -> Option<FeedPage> {
         let committed = self.state().committed;
         let entries = self.read_cached(after.entry.index, committed.next(), SEARCHED_BYTES_MAX)?;
         let has_position = entries.first()?.id() == after.entry;
         let has_end = entries.last()?.index == committed;
         let entries = entries.iter().map(|entry| &**entry);
-        let is_exact = shows_dropped || !entries.clone().any(drops_events);
-        (has_position && has_end && is_exact && self.failure().is_none())
+        let is_exact = || !entries.clone().flat_map(|entry| entry.items.iter()).any(&needs_store);
+        (has_position && has_end && is_exact() && self.failure().is_none())
             .then(|| read(entries, after, filter, limits))
     }
 }
 
-/// Whether an entry removes events from the feed. Only the store knows which events remain.
-fn drops_events(entry: &Entry) -> bool {
-    entry.items.iter().any(|item| match item {
-        Item::Outcome(outcome) => outcome.lifecycle == Lifecycle::DeletedPurgingEvents,
-        Item::Snapshot(snapshot) => snapshot.drop_events_through.is_some(),
-        Item::Membership(_)
-        | Item::CompletedEffects(_)
-        | Item::CompletedStream(..)
-        | Item::CancelledTimer(..)
-        | Item::DeferredResult { .. }
-        | Item::DeadLetter { .. }
-        | Item::ResolvedDeadLetter { .. }
-        | Item::DeletionMark
-        | Item::Rejection(_)
-        | Item::TimerDue { .. }
-        | Item::SubscribedEvents { .. } => false,
-    })
+/// The type of the entity whose events an item purges.
+fn purged_type(item: &Item) -> Option<&str> {
+    let Item::Outcome(outcome) = item else { return None };
+    let is_purge = outcome.lifecycle == Lifecycle::DeletedPurgingEvents;
+    is_purge.then(|| outcome.address.entity_type.as_str())
+}
+
+/// Whether an item drops events for retention.
+fn drops_events(item: &Item) -> bool {
+    matches!(item, Item::Snapshot(snapshot) if snapshot.drop_events_through.is_some())
 }
 
 /// Reads consecutive entries. The first entry is that of `after`.

@@ -109,9 +109,10 @@ pub(crate) fn memory_bytes(entry: &Entry) -> usize {
         Item::Snapshot(snapshot) => 128 + snapshot.state.len(),
         Item::Membership(members) => 32 + members.len(),
         Item::CompletedEffects(effects) => 32 + effects.len() * size_of::<EffectId>(),
-        Item::CompletedStream(..) | Item::DeletionMark => 32,
+        Item::CompletedStream(..) | Item::DeletionMark | Item::DropMark => 32,
         Item::CancelledTimer(_, name) | Item::TimerDue { name, .. } => 64 + name.len(),
         Item::Rejection(item) => 256 + item.rejection.size(),
+        Item::Producer(name, _) => 64 + name.as_str().len(),
         Item::DeferredResult { result, .. } => 192 + result.len(),
         Item::DeadLetter { reason, response, .. } => {
             128 + reason.len() + response.as_ref().map_or(0, |effect| effect.body.len())

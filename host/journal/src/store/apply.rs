@@ -8,6 +8,7 @@ use stead_model::{
 
 use super::{
     AppliedMembership, StoreError,
+    drops::DroppedEvent,
     outcomes::{self, CHECKS_PER_DELETION},
     tables,
     transaction::{ApplyTransaction, CachedEntity},
@@ -37,6 +38,7 @@ impl ApplyTransaction<'_> {
         }
         let entry_id = entry.id();
         let (mut effects, mut requeued, mut outcomes) = (0, EffectId::FIRST_REQUEUED, Vec::new());
+        let mut drops = Vec::new();
         for (position, item) in entry.items.iter().enumerate() {
             match item {
                 Item::Outcome(outcome) => {
@@ -49,11 +51,18 @@ impl ApplyTransaction<'_> {
                     // After the deletion, so that a purge doesn't forget its own reply.
                     self.record_reply(entry.appended_at, &entity, outcome)?;
                 }
-                // Applied with its outcome.
-                Item::DeletionMark => {}
+                // Applied with the item before.
+                Item::DeletionMark | Item::DropMark => {}
                 Item::Rejection(item) => self.record_rejection(item)?,
+                Item::Producer(name, state) => {
+                    self.set_producer(name, *state, entry.appended_at)?
+                }
                 Item::TimerDue { address, name, due } => self.set_timer_due(address, name, *due)?,
-                Item::Snapshot(snapshot) => self.apply_snapshot(entry.appended_at, snapshot)?,
+                Item::Snapshot(snapshot) => {
+                    let dropped = self.apply_snapshot(entry.appended_at, snapshot)?;
+                    let is_marked = matches!(entry.items.get(position + 1), Some(Item::DropMark));
+                    drops.extend(dropped.filter(|_| is_marked));
+                }
                 Item::Membership(members) => {
                     self.membership =
                         Some(AppliedMembership { entry_id, members: members.clone() });
@@ -101,6 +110,7 @@ impl ApplyTransaction<'_> {
         assert!(effects <= EffectId::FIRST_REQUEUED, "new and requeued effects have distinct ids");
         self.change_queues(entry_id, requeued)?;
         self.record_outcomes(entry, outcomes)?;
+        self.record_drops(entry_id, &drops)?;
         self.delete_expired_replies(entry.appended_at, entry.items.len())?;
         self.purge(entry.items.len() as u64 * PURGED_EVENTS_PER_ITEM)?;
         self.delete_old_outcomes(entry.appended_at, entry.items.len() as u64 * CHECKS_PER_ITEM)?;
@@ -179,16 +189,16 @@ impl ApplyTransaction<'_> {
         sequences.collect::<Result<_, redb::StorageError>>().map_err(StoreError::from)
     }
 
-    fn apply_snapshot(
+    fn apply_snapshot<'a>(
         &mut self,
         at: TimestampMs,
-        snapshot: &SnapshotItem,
-    ) -> Result<(), StoreError> {
-        let Some(mut entity) = self.load_entity(&snapshot.address)? else { return Ok(()) };
+        snapshot: &'a SnapshotItem,
+    ) -> Result<Option<DroppedEvent<'a>>, StoreError> {
+        let Some(mut entity) = self.load_entity(&snapshot.address)? else { return Ok(None) };
         let sequence = snapshot.sequence.get();
         // The snapshot is of an earlier incarnation, or newer than the entity's last event.
         if sequence <= entity.row.deleted_through || sequence > entity.last {
-            return Ok(());
+            return Ok(None);
         }
         let ordinal = entity.row.ordinal;
         let row = SnapshotRow {
@@ -209,9 +219,11 @@ impl ApplyTransaction<'_> {
             if through >= entity.row.first_stored {
                 self.drop_events(&mut entity, through)?;
                 self.put_entity(&snapshot.address, entity)?;
+                let entity_type = &snapshot.address.entity_type;
+                return Ok(Some(DroppedEvent { entity_type, ordinal, sequence: through }));
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Hides events at once. They are deleted gradually, by [`Self::purge`].

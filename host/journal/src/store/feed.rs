@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeSet, HashMap, hash_map::Entry};
 
-use redb::{ReadOnlyTable, ReadTransaction};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTableMetadata as _};
 use stead_model::{
     Address, EntityType, EntryId, Event, FeedPosition, FeedSlot, LogIndex, SequenceNumber, Term,
     TimestampMs, TypeVersion,
 };
 
 use super::{
-    StoreError, StoredEvent, decode_state, entities, events, last_applied, outcomes, tables,
+    StoreError, StoredEvent, decode_state, drops, entities, events, last_applied, outcomes, tables,
 };
-use crate::format::store::{DeletionMark, OutcomeRow};
+use crate::format::store::{DeletionMark, OutcomeRow, OutcomesRow};
 
 /// How much of a feed is read at once. At least one event is returned if there is one in the searched entries.
 #[derive(Debug, Clone, Copy)]
@@ -66,6 +66,9 @@ pub struct FeedPage {
     pub position: FeedPosition,
     /// Whether there are no further events at present.
     pub is_last: bool,
+    /// The latest log entry whose retention has dropped a selected event after the reader's position, in this page or
+    /// beyond it. The default if there is none.
+    pub last_drop: EntryId,
 }
 
 /// Collects a page within its limits, from the store or from log entries.
@@ -112,14 +115,34 @@ pub(super) fn read(
     filter: &FeedFilter,
     limits: FeedLimits,
 ) -> Result<Option<FeedPage>, StoreError> {
-    let (outcomes, stored) = (read.open_table(tables::OUTCOMES)?, read.open_table(tables::EVENTS)?);
+    let outcomes = read.open_table(tables::OUTCOMES)?;
     if after == FeedPosition::END {
-        let position = end(&outcomes)?;
+        let end = end(&outcomes)?;
+        let position = end.max(drops::after(read, end, filter)?.last_position);
         return Ok(Some(FeedPage { position, is_last: true, ..FeedPage::default() }));
     }
     if is_lost(read, &outcomes, after.entry)? {
         return Ok(None);
     }
+    let mut page = read_page(read, &outcomes, after, filter, limits)?;
+    let drops = drops::after(read, after, filter)?;
+    if page.is_last {
+        // The rows of the last outcomes may be deleted. The reader has to pass their events all the same.
+        page.position = page.position.max(drops.last_position);
+    }
+    Ok(Some(FeedPage { last_drop: drops.last_entry, ..page }))
+}
+
+fn read_page(
+    read: &ReadTransaction,
+    outcomes: &ReadOnlyTable<u64, &'static [u8]>,
+    after: FeedPosition,
+    filter: &FeedFilter,
+    limits: FeedLimits,
+) -> Result<FeedPage, StoreError> {
+    let stored = read.open_table(tables::EVENTS)?;
+    // Dropped events are hidden, and deleted gradually. When all are deleted, no entity has to be read.
+    let has_hidden = !read.open_table(tables::PURGES)?.is_empty()?;
     let (mut builder, mut first_stored) = (PageBuilder::new(after, limits), HashMap::new());
     for row in outcomes.range(after.entry.index.get()..)?.take(limits.entries) {
         let (index, sealed) = row?;
@@ -136,12 +159,12 @@ pub(super) fn read(
             let (address, cause) = outcomes::decode_cause(index, outcome)?;
             let first_stored = match first_stored.entry(ordinal) {
                 Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(_) if !has_hidden => 0,
                 Entry::Vacant(unknown) => {
                     let row = entities::get(read, &address)?;
                     *unknown.insert(row.map_or(0, |row| row.first_stored))
                 }
             };
-            // Dropped events are hidden, and deleted gradually.
             for slot in slots.filter(|slot| slot.is_deletion || slot.sequence.get() >= first_stored)
             {
                 let (sequence, cause) = (slot.sequence, Some(cause.clone()));
@@ -155,7 +178,7 @@ pub(super) fn read(
                     events::stored(sequence.get(), &row, cause)
                 };
                 if !builder.add(slot.position, &address, event) {
-                    return Ok(Some(builder.page));
+                    return Ok(builder.page);
                 }
             }
         }
@@ -163,7 +186,19 @@ pub(super) fn read(
     }
     let searched_through = builder.page.position.entry.index.get();
     let is_last = outcomes.range(searched_through.saturating_add(1)..)?.next().is_none();
-    Ok(Some(FeedPage { is_last, ..builder.page }))
+    Ok(FeedPage { is_last, ..builder.page })
+}
+
+/// The slots of a log entry, each with the ordinal of its entity.
+pub(super) fn slots(
+    index: u64,
+    row: OutcomesRow<'_>,
+) -> impl Iterator<Item = (u64, FeedSlot)> + use<> {
+    let (mut position, mut slots) = (start(row.term, index), Vec::new());
+    for (outcome, mark) in with_marks(row.outcomes, &row.marks.0) {
+        slots.extend(pass(&mut position, &outcome, mark).map(|slot| (outcome.ordinal, slot)));
+    }
+    slots.into_iter()
 }
 
 /// The position before the events of an entry.
@@ -193,11 +228,8 @@ fn end(outcomes: &ReadOnlyTable<u64, &'static [u8]>) -> Result<FeedPosition, Sto
     let Some(row) = outcomes.range(0..)?.next_back() else { return Ok(FeedPosition::default()) };
     let (index, sealed) = row?;
     let row = outcomes::decode(index.value(), sealed.value())?;
-    let mut position = start(row.term, index.value());
-    for (outcome, mark) in with_marks(row.outcomes, &row.marks.0) {
-        let _ = pass(&mut position, &outcome, mark);
-    }
-    Ok(position)
+    let start = start(row.term, index.value());
+    Ok(slots(index.value(), row).last().map_or(start, |(_, slot)| slot.position))
 }
 
 /// Whether the log has another entry at this index, or will have one.

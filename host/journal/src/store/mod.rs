@@ -25,6 +25,8 @@
 //! | `subscriptions` | subscription | its position in the feed |
 //! | `blocked-queues` | event queue | the numbers of its parked events |
 //! | `parked-events` | event queue, number | an event that waits behind a dead letter |
+//! | `drops` | type, 0, position in the feed | the log entry that has dropped the event at this position |
+//! | `producers` | name | the highest sequence number of a producer |
 //!
 //! The checksum of a value covers its key, and every block of the file is checked when it is read;
 //! see [`file`]. redb panics on some corrupted pages. The panic is caught, and is handled like any
@@ -34,6 +36,7 @@ mod apply;
 mod database;
 mod dead_letters;
 mod deletions;
+mod drops;
 mod effects;
 mod entities;
 mod error;
@@ -46,6 +49,7 @@ mod membership;
 mod message_replies;
 mod outcomes;
 mod parked_events;
+mod producers;
 mod reader;
 mod replies;
 mod subscriptions;
@@ -76,6 +80,7 @@ pub(crate) use import::remove_interrupted_imports;
 pub use import::{ImportedStore, StoreImport};
 pub use membership::AppliedMembership;
 pub use outcomes::CausingCommand;
+pub use producers::StoredProducer;
 pub use reader::{EntityRecord, RecordedReply, StoreReader, StoredSnapshot};
 #[cfg(feature = "simulation")]
 pub use replies::{GENERATED_REPLIES_RETAINED, SKEWED_REPLY_RETENTION_MS};

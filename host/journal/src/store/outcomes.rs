@@ -62,12 +62,11 @@ fn traces_of(
     cause: &Cause,
     has_effects: bool,
 ) -> impl Iterator<Item = TraceId> + use<> {
-    let trace = cause.trace_context(address, request_id);
     let is_client = cause.sender == Sender::Client;
-    let is_indexed = has_effects || !is_client || trace.is_sampled;
-    let by_request = is_client.then(|| TraceId::of_request(request_id));
-    let by_request = by_request.filter(|id| is_indexed && *id != trace.trace_id);
-    is_indexed.then_some(trace.trace_id).into_iter().chain(by_request)
+    let is_indexed = has_effects || !is_client || cause.trace.is_some_and(|trace| trace.is_sampled);
+    let trace = is_indexed.then(|| cause.trace_context(address, request_id).trace_id);
+    let by_request = (is_indexed && is_client).then(|| TraceId::of_request(request_id));
+    trace.into_iter().chain(by_request.filter(|id| Some(*id) != trace))
 }
 
 impl ApplyTransaction<'_> {

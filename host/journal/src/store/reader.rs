@@ -5,15 +5,18 @@ use std::{collections::BTreeMap, sync::Arc};
 use redb::{ReadableDatabase, ReadableTableMetadata};
 use stead_model::{
     Address, EffectId, EntityId, EntityType, Event, EventQueueId, FeedPosition, MessageId,
-    Rejection, RequestDigest, RequestId, SequenceNumber, SubscriptionCursor, SubscriptionId,
-    TimerPosition, TimestampMs, TraceId, TypeVersion,
+    ProducerName, Rejection, RequestDigest, RequestId, SequenceNumber, SubscriptionCursor,
+    SubscriptionId, TimerPosition, TimestampMs, TraceId, TypeVersion,
 };
 
 use super::{
     FeedFilter, FeedLimits, FeedPage, Store, StoreError, StoredDeadLetter, StoredEffect,
     StoredEvent, StoredTimer, TracedOutcome, dead_letters, deletions, effects, entities, events,
-    feed, message_replies, outcomes::CauseReader, parked_events, replies, subscriptions, tables,
-    timers, traces,
+    feed, message_replies,
+    outcomes::CauseReader,
+    parked_events,
+    producers::{self, StoredProducer},
+    replies, subscriptions, tables, timers, traces,
 };
 use crate::{
     JournalError,
@@ -247,7 +250,7 @@ impl StoreReader {
             let (id, entity) = match (request, entities::get(read, address)?) {
                 // A late copy must not be handled, even if the receiver doesn't exist yet.
                 (RequestId::Message(id), _) => return message_reply(read, *id),
-                (_, None) => return Ok(None),
+                (_, None) | (RequestId::Produced(..), _) => return Ok(None),
                 (RequestId::Caller(key), Some(row)) => return by_key(&row, key),
                 (RequestId::Generated(id), Some(row)) => (*id, row),
                 (RequestId::Timer(timer), Some(row)) => {
@@ -346,6 +349,18 @@ impl StoreReader {
         subscription: &SubscriptionId,
     ) -> Result<SubscriptionCursor, JournalError> {
         self.read(|read| subscriptions::cursor(read, subscription))
+    }
+
+    /// The first producers after a name, in the order of their names.
+    ///
+    /// # Errors
+    /// As [`Self::entity`].
+    pub fn producers(
+        &self,
+        after: Option<&ProducerName>,
+        count_max: usize,
+    ) -> Result<Vec<StoredProducer>, JournalError> {
+        self.read(|read| producers::list(read, after, count_max))
     }
 
     /// The outcomes that belong to one of the traces, in the order of the log.

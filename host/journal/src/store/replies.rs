@@ -65,8 +65,8 @@ impl ApplyTransaction<'_> {
                     self.renew_acceptance(ordinal, *id, purges)?;
                 }
             }
-            // The timer's row shows whether the command is still due.
-            RequestId::Timer(_) => {}
+            // The row of the timer or the producer shows whether the command was handled.
+            RequestId::Timer(_) | RequestId::Produced(..) => {}
         }
         Ok(())
     }
@@ -208,14 +208,7 @@ pub(super) fn rejection(
 ) -> Result<Option<Rejection>, DecodeError> {
     let details = row.details.0;
     if details.purges < entity.deletions.0.purges && !row.reply.0.is_empty() {
-        let message =
-            "The command was answered before. The answer was forgotten when the entity was purged.";
-        return Ok(Some(Rejection {
-            status: 410,
-            code: "entity-purged".into(),
-            message: message.into(),
-            details: None,
-        }));
+        return Ok(Some(Rejection::forgotten_answer()));
     }
     let decode = || unseal::<RejectionRecord<'_>>(Kind::Rejection, &[], row.reply.0);
     details.is_rejection.then(|| decode().map(Rejection::from)).transpose()

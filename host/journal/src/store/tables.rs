@@ -1,6 +1,8 @@
 //! The tables of a store, and the encoding of their keys.
 
-use redb::{TableDefinition, WriteTransaction};
+use redb::{
+    Key, ReadOnlyTable, ReadTransaction, TableDefinition, TableError, Value, WriteTransaction,
+};
 use stead_model::{EffectId, EntryId, LogIndex, MessageStream, Term};
 
 use super::StoreError;
@@ -51,8 +53,24 @@ pub(super) const BLOCKED_QUEUES: TableDefinition<&[u8], &[u8]> =
 /// Parked events, by queue and number.
 pub(super) const PARKED_EVENTS: TableDefinition<&[u8], &[u8]> =
     TableDefinition::new("parked-events");
+/// The producers, by name.
+pub(super) const PRODUCERS: TableDefinition<&str, &[u8]> = TableDefinition::new("producers");
 
-/// Creates all tables, so that readers never miss one.
+/// Opens a table that a later format level has added. A store of an earlier level lacks it until an entry is applied.
+pub(super) fn open_if_present<K: Key, V: Value>(
+    read: &ReadTransaction,
+    table: TableDefinition<'static, K, V>,
+) -> Result<Option<ReadOnlyTable<K, V>>, StoreError> {
+    match read.open_table(table) {
+        Err(TableError::TableDoesNotExist(_)) => Ok(None),
+        opened => Ok(Some(opened?)),
+    }
+}
+
+/// The log entries that have dropped events, by type and position in the feed.
+pub(super) const DROPS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("drops");
+
+/// Creates all tables of a new store.
 pub(super) fn create_all(write: &WriteTransaction) -> Result<(), StoreError> {
     write.open_table(STATE)?;
     write.open_table(MEMBERSHIP)?;
@@ -74,6 +92,8 @@ pub(super) fn create_all(write: &WriteTransaction) -> Result<(), StoreError> {
     write.open_table(SUBSCRIPTIONS)?;
     write.open_table(BLOCKED_QUEUES)?;
     write.open_table(PARKED_EVENTS)?;
+    write.open_table(DROPS)?;
+    write.open_table(PRODUCERS)?;
     Ok(())
 }
 

@@ -54,6 +54,8 @@ pub(super) struct ApplyTransaction<'t> {
     pub(super) subscriptions: Table<'t, &'static str, &'static [u8]>,
     pub(super) blocked_queues: Table<'t, &'static [u8], &'static [u8]>,
     pub(super) parked_events: Table<'t, &'static [u8], &'static [u8]>,
+    pub(super) producers: Table<'t, &'static str, &'static [u8]>,
+    pub(super) drops: Table<'t, &'static [u8], &'static [u8]>,
     pub(super) queue_changes: QueueChanges,
     /// The approximate number of written bytes.
     pub(super) bytes: u64,
@@ -90,6 +92,8 @@ impl<'t> ApplyTransaction<'t> {
             subscriptions: transaction.open_table(tables::SUBSCRIPTIONS)?,
             blocked_queues: transaction.open_table(tables::BLOCKED_QUEUES)?,
             parked_events: transaction.open_table(tables::PARKED_EVENTS)?,
+            producers: transaction.open_table(tables::PRODUCERS)?,
+            drops: transaction.open_table(tables::DROPS)?,
             queue_changes: QueueChanges::default(),
             bytes: 0,
             membership: None,

@@ -29,7 +29,7 @@ const MESSAGE_REPLIES: u8 = 10;
 /// The number of the table `completed-streams`.
 const COMPLETED_STREAMS: u8 = 11;
 /// The number of tables.
-pub(super) const TABLE_COUNT: u8 = 20;
+pub(super) const TABLE_COUNT: u8 = 22;
 
 /// The table with a number. The numbers are part of the format.
 fn numbered(table: u8) -> Option<&'static dyn TransferredTable> {
@@ -54,6 +54,8 @@ fn numbered(table: u8) -> Option<&'static dyn TransferredTable> {
         17 => &tables::SUBSCRIPTIONS,
         18 => &tables::BLOCKED_QUEUES,
         19 => &tables::PARKED_EVENTS,
+        20 => &tables::PRODUCERS,
+        21 => &tables::DROPS,
         _ => return None,
     })
 }
@@ -109,7 +111,10 @@ impl<K: Key + Encoding, V: Encoding> TransferredTable for TableDefinition<'stati
     fn rows(&self, read: &ReadTransaction, after: Option<&[u8]>) -> Result<Rows, StoreError> {
         let after = after.map(|key| decode::<K>(self.name(), key)).transpose()?;
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        Ok(Box::new(read.open_table(*self)?.range::<K::SelfType<'_>>(range)?.map(|row| {
+        let Some(table) = tables::open_if_present(read, *self)? else {
+            return Ok(Box::new(std::iter::empty()));
+        };
+        Ok(Box::new(table.range::<K::SelfType<'_>>(range)?.map(|row| {
             let (key, value) = row?;
             Ok((K::encode(key.value()), V::encode(value.value())))
         })))

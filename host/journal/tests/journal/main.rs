@@ -8,6 +8,7 @@ mod commit_indexes;
 mod conformance;
 mod crash_points;
 mod deletions;
+mod drops;
 mod failed_partition;
 mod golden_journals;
 mod log_compaction;

@@ -3,11 +3,15 @@
 use stead_api::{CallError, CommandReply, Freshness};
 use stead_model::{Address, Command, EntityRequest, PartitionId, Query};
 use stead_partition::{Leader, LocalQuery, Request, Response};
-use tokio::{sync::oneshot, time::Instant};
+use stead_telemetry::CommandSpan;
+use tokio::{
+    sync::oneshot::{self, error::TryRecvError},
+    time::Instant,
+};
 
 use super::Partitions;
 use crate::{
-    call_result::CallContext,
+    call_result::{CallContext, partition_error},
     partition_actor::{ActorGuests, Caller},
 };
 
@@ -21,17 +25,12 @@ impl<G: ActorGuests> Partitions<G> {
         command: Command,
         deadline: Instant,
     ) -> Result<CommandReply, CallError> {
-        let span = stead_telemetry::CommandSpan::start(&command);
+        let span = CommandSpan::start(&command);
         let result = self
             .call(EntityRequest::Command(command), deadline)
             .await
             .and_then(|(context, response)| context.command_reply(response));
-        match (span, &result) {
-            (None, _)
-            | (_, Ok(CommandReply { replayed: true, .. }) | Err(CallError::Rejected(_))) => {}
-            (Some(span), Ok(_)) => span.end_recorded(),
-            (Some(span), Err(_)) => span.end_failed(),
-        }
+        end_span(span, result.as_ref().map(|reply| !reply.replayed));
         result
     }
 
@@ -61,7 +60,7 @@ impl<G: ActorGuests> Partitions<G> {
         let context = CallContext::of_query(&query, id, &self.0.incident_prefix);
         let Freshness { sequence_min, is_after_deletion, .. } = freshness;
         let request = Request::Local(LocalQuery { query, sequence_min, is_after_deletion });
-        match self.submit(id, request, &context, deadline).await? {
+        match self.submit(id, request, deadline).await? {
             Response::QueryReply(body) => Ok(Some(body)),
             Response::Behind => Ok(None),
             response => Err(context.error(response)),
@@ -78,15 +77,22 @@ impl<G: ActorGuests> Partitions<G> {
         operation: impl FnOnce(&mut Leader<'_, G, Caller>, &Address) -> T + Send + 'static,
     ) -> Result<T, CallError> {
         let id = self.0.count.partition_of(&address);
-        let context = CallContext::new(address.clone(), None, id, &self.0.incident_prefix);
+        self.operate_on(id, move |leader| operation(leader, &address)).await
+    }
+
+    /// Like [`Self::operate`], for a partition.
+    pub(super) async fn operate_on<T: Send + 'static>(
+        &self,
+        id: PartitionId,
+        operation: impl FnOnce(&mut Leader<'_, G, Caller>) -> T + Send + 'static,
+    ) -> Result<T, CallError> {
         let (sender, result) = oneshot::channel();
         // The caller may have stopped waiting.
-        let request = Request::Operation(Box::new(move |leader| {
-            drop(sender.send(operation(leader, &address)))
-        }));
-        match self.submit(id, request, &context, Instant::now() + self.0.timeout).await? {
+        let request =
+            Request::Operation(Box::new(move |leader| drop(sender.send(operation(leader)))));
+        match self.submit(id, request, Instant::now() + self.0.timeout).await? {
             Response::OperationDone { .. } => result.await.map_err(|_| CallError::EngineCrashed),
-            response => Err(context.error(response)),
+            response => Err(partition_error(response)),
         }
     }
 
@@ -94,12 +100,10 @@ impl<G: ActorGuests> Partitions<G> {
         &self,
         request: EntityRequest,
         deadline: Instant,
-    ) -> Result<(CallContext, Response), CallError> {
-        let address = request.address();
-        let id = self.0.count.partition_of(address);
-        let context =
-            CallContext::new(address.clone(), Some(&request), id, &self.0.incident_prefix);
-        let response = self.submit(id, Request::Entity(request), &context, deadline).await?;
+    ) -> Result<(CallContext<'_>, Response), CallError> {
+        let id = self.0.count.partition_of(request.address());
+        let context = CallContext::new(&request, id, &self.0.incident_prefix);
+        let response = self.submit(id, Request::Entity(request), deadline).await?;
         Ok((context, response))
     }
 
@@ -107,26 +111,52 @@ impl<G: ActorGuests> Partitions<G> {
         &self,
         id: PartitionId,
         request: Request<G, Caller>,
-        context: &CallContext,
         deadline: Instant,
     ) -> Result<Response, CallError> {
+        let response = self.start(id, request, deadline)?;
+        // The engine drops a caller without a response only if it panics.
+        self.response(id, response, deadline).await.ok_or(CallError::EngineCrashed)
+    }
+
+    /// Puts a request into a partition's inbox.
+    pub(super) fn start(
+        &self,
+        id: PartitionId,
+        request: Request<G, Caller>,
+        deadline: Instant,
+    ) -> Result<oneshot::Receiver<Response>, CallError> {
         if self.is_stopping() {
             return Err(CallError::unavailable("the node is stopping"));
         }
         let (index, partition) = self.actor(id)?;
-        let response = partition
-            .submit(request, self.0.clock.at(deadline))
-            .map_err(|refusal| context.error(refusal))?;
+        let response =
+            partition.submit(request, self.0.clock.at(deadline)).map_err(partition_error)?;
         self.0.queue.schedule(index);
-        match tokio::time::timeout_at(deadline, response).await {
-            Ok(Ok(Response::ActivationFailed(_))) if self.has_failed_replica(id) => {
-                let reason = format!("the replica of partition {id} on this node has failed");
-                Err(CallError::unavailable(reason))
+        Ok(response)
+    }
+
+    /// Waits for a response until the deadline. `None` if the engine has dropped the caller.
+    pub(super) async fn response(
+        &self,
+        id: PartitionId,
+        mut response: oneshot::Receiver<Response>,
+        deadline: Instant,
+    ) -> Option<Response> {
+        // Most responses of a run are there already, and need no timer.
+        let received = match response.try_recv() {
+            Ok(response) => Ok(Some(response)),
+            Err(TryRecvError::Closed) => Ok(None),
+            Err(TryRecvError::Empty) => {
+                tokio::time::timeout_at(deadline, response).await.map(Result::ok)
             }
-            Ok(Ok(response)) => Ok(response),
-            // The engine drops a caller without a response only if it panics.
-            Ok(Err(_)) => Err(CallError::EngineCrashed),
-            Err(_) => Err(context.outcome_unknown("the deadline passed".into())),
+        };
+        match received {
+            Ok(Some(Response::ActivationFailed(_))) if self.has_failed_replica(id) => {
+                let reason = format!("the replica of partition {id} on this node has failed");
+                Some(Response::Unavailable(reason))
+            }
+            Ok(response) => response,
+            Err(_) => Some(Response::OutcomeUnknown("the deadline passed".into())),
         }
     }
 
@@ -134,5 +164,14 @@ impl<G: ActorGuests> Partitions<G> {
     fn has_failed_replica(&self, partition: PartitionId) -> bool {
         let consensus = &self.0.consensus;
         !consensus.is_single_node() && consensus.journal().failure(partition).is_some()
+    }
+}
+
+/// Ends the span of a command. The result says whether this attempt has recorded the outcome.
+pub(super) fn end_span(span: Option<CommandSpan>, result: Result<bool, &CallError>) {
+    match (span, result) {
+        (None, _) | (_, Ok(false) | Err(CallError::Rejected(_))) => {}
+        (Some(span), Ok(true)) => span.end_recorded(),
+        (Some(span), Err(_)) => span.end_failed(),
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::Partitions;
 use crate::{
     entity_reader,
-    feed_read::{FeedRead, read_feed},
+    feed_read::{FeedRead, ShownDrops, read_feed},
     partition_actor::ActorGuests,
 };
 
@@ -73,7 +73,7 @@ impl<G: ActorGuests> Partitions<G> {
         loop {
             commit_changes.mark_unchanged();
             let Some(page) = self.feed_page(&query).await? else { return Ok(None) };
-            if !page.events.is_empty() || Instant::now() >= deadline || self.is_stopping() {
+            if page.has_news() || Instant::now() >= deadline || self.is_stopping() {
                 return Ok(Some(page));
             }
             query.after = page.position;
@@ -90,7 +90,8 @@ impl<G: ActorGuests> Partitions<G> {
     async fn feed_page(&self, query: &FeedQuery) -> Result<Option<FeedPage>, CallError> {
         let log = self.0.consensus.journal().log(query.partition);
         let filter = FeedFilter { types: query.types.clone() };
-        match read_feed(&log, false, query.after, filter, entity_reader::feed_limits(query)) {
+        let shown = if query.shows_dropped { ShownDrops::Retention } else { ShownDrops::None };
+        match read_feed(&log, shown, query.after, filter, entity_reader::feed_limits(query)) {
             FeedRead::Log(page) => {
                 // Otherwise a reader of many pages would never yield its thread.
                 tokio::task::consume_budget().await;

@@ -23,6 +23,14 @@ impl<G: Guests, C> Engine<G, C> {
             };
             cx.respond(caller, response);
         }
+        if !self.config.has_bug(PlantedBug::ProducersSurviveFailedAppends) {
+            self.producers.roll_back_to(last_remaining);
+        }
+        let refusal = match error {
+            AppendError::DiskFull(reason) => Response::DiskFull(reason.clone()),
+            AppendError::OutcomeUnknown(reason) => Response::Unavailable(reason.clone()),
+        };
+        self.abort_runs(&refusal, cx);
         if self.snapshot_check.as_ref().is_some_and(|check| check.needs_batch >= from) {
             self.abort_snapshot_check("the events that it covers were not written", cx);
         }

@@ -8,9 +8,11 @@
 //! The replies in a batch stay in memory until the batch is applied, because the store
 //! can't answer a retry before.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
-use stead_model::{Address, Item, Rejection, RequestDigest, RequestId, SequenceNumber};
+use stead_model::{
+    Address, Item, ProducerName, Rejection, RequestDigest, RequestId, SequenceNumber,
+};
 
 use crate::{
     BatchNumber, Response,
@@ -49,6 +51,8 @@ impl<C> Batch<C> {
 pub struct Batches<C> {
     open: Batch<C>,
     items: Vec<Item>,
+    /// The index of each producer's item among them.
+    producer_items: BTreeMap<ProducerName, usize>,
     /// Appended, not committed; oldest first.
     in_flight: VecDeque<Batch<C>>,
     /// Committed, not applied; oldest first.
@@ -69,6 +73,7 @@ impl<C> Default for Batches<C> {
         Self {
             open: Batch::new(BatchNumber(1)),
             items: Vec::new(),
+            producer_items: BTreeMap::new(),
             in_flight: VecDeque::new(),
             unapplied: VecDeque::new(),
             held_responses: 0,
@@ -125,6 +130,17 @@ impl<C> Batches<C> {
     pub fn push(&mut self, item: Item, bytes: usize) {
         self.items.push(item);
         self.open.bytes += bytes;
+    }
+
+    /// Adds the item of a producer to the open batch, or replaces it.
+    pub fn put_producer(&mut self, name: &ProducerName, item: Item, bytes: usize) {
+        match self.producer_items.get(name).and_then(|index| self.items.get_mut(*index)) {
+            Some(earlier) => *earlier = item,
+            None => {
+                self.producer_items.insert(name.clone(), self.items.len());
+                self.push(item, bytes);
+            }
+        }
     }
 
     /// Remembers a reply of the open batch for retries.
@@ -218,6 +234,7 @@ impl<C> Batches<C> {
         let number = self.open.number;
         let next = Batch::new(BatchNumber(number.0 + 1));
         self.in_flight.push_back(std::mem::replace(&mut self.open, next));
+        self.producer_items.clear();
         Some((number, std::mem::take(&mut self.items)))
     }
 
@@ -269,6 +286,7 @@ impl<C> Batches<C> {
         let open = std::mem::replace(&mut self.open, next);
         self.forget(open, &mut responses);
         self.items.clear();
+        self.producer_items.clear();
         self.retain_timer_changes(|batch| batch < from);
         self.held_responses -= responses.len();
         let last = self.in_flight.back().map_or(self.committed, |batch| batch.number);

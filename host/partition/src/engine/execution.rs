@@ -10,6 +10,7 @@ use super::{
     Engine, EngineContext,
     circuit_breakers::StartCallError,
     entities::{Activation, EntityKey},
+    producers::rejection_key,
     snapshot_check::SnapshotPurpose,
     types,
 };
@@ -206,7 +207,8 @@ impl<G: Guests, C> Engine<G, C> {
         }
     }
 
-    /// Adds a rejection to the open batch, if the caller has chosen a key. Otherwise a retry might be accepted.
+    /// Adds a rejection to the open batch, if the caller has chosen a key or the command is in a run. Otherwise a retry
+    /// might be accepted.
     fn record_rejection<S>(
         &mut self,
         key: EntityKey,
@@ -214,19 +216,28 @@ impl<G: Guests, C> Engine<G, C> {
         rejection: &Rejection,
         cx: &EngineContext<'_, G, S, C>,
     ) {
-        let RequestId::Caller(caller_key) = &command.request_id else { return };
+        let requests = &self.config.requests;
+        let retention_ms = match (&command.request_id, &command.origin) {
+            (RequestId::Caller(_) | RequestId::Produced(..), _) => requests.caller_key_retention_ms,
+            (RequestId::Generated(_), Origin::Run(_)) => requests.generated_id_retention_ms,
+            (RequestId::Generated(_) | RequestId::Message(_) | RequestId::Timer(_), _) => return,
+        };
+        let request_id = match self.advance_producer(&command, cx).zip(command.producer()) {
+            Some((state, (name, _))) => rejection_key(name, state),
+            None => command.request_id,
+        };
         let entity = self.entities.get_mut(key);
         let Some(entity) = entity.filter(|_| self.level >= FormatLevel::DELETIONS) else { return };
         entity.last_batch = self.batches.open_number();
         let (address, digest) = (command.address, RequestDigest::of(&command.name, &command.body));
         let answer = Err(rejection.clone());
-        self.batches.remember(&address, &command.request_id, digest, answer, entity.last_sequence);
+        self.batches.remember(&address, &request_id, digest, answer, entity.last_sequence);
         let bytes = rejection.size() + address.id.as_str().len() + OUTCOME_OVERHEAD_BYTES;
         let item = RejectionItem {
             address,
-            key: caller_key.clone(),
+            key: request_id.to_string().into(),
             digest,
-            expires_at: cx.now.plus_ms(self.config.requests.caller_key_retention_ms),
+            expires_at: cx.now.plus_ms(retention_ms),
             rejection: rejection.clone(),
         };
         self.batches.push(Item::Rejection(item), bytes);
@@ -255,12 +266,16 @@ impl<G: Guests, C> Engine<G, C> {
     ) {
         let retention_ms = match command.request_id {
             RequestId::Caller(_) => self.config.requests.caller_key_retention_ms,
-            RequestId::Generated(_) if changes_nothing(&outcome) => {
+            RequestId::Generated(_)
+                if changes_nothing(&outcome) && !matches!(command.origin, Origin::Run(_)) =>
+            {
                 return self.respond_unrecorded(key, outcome.reply, caller, cx);
             }
             RequestId::Generated(_) => self.config.requests.generated_id_retention_ms,
             // Retained until the effect is completed.
             RequestId::Message(_) | RequestId::Timer(_) => 0,
+            // Not stored.
+            RequestId::Produced(..) => 0,
         };
         let checked = self.check_level(&outcome);
         let due_times = match checked.and_then(|()| self.zoned_due_times(&command, &outcome, cx)) {
@@ -272,6 +287,7 @@ impl<G: Guests, C> Engine<G, C> {
         {
             self.record_completed_stream(message.stream, order.completed_before);
         }
+        let is_produced = self.advance_producer(&command, cx).is_some();
         let batch = self.batches.open_number();
         let Some(entity) = self.entities.get_mut(key) else { return };
         let event_bytes: usize = outcome.events.iter().map(Event::size).sum();
@@ -289,7 +305,7 @@ impl<G: Guests, C> Engine<G, C> {
             reply_expires_at: cx.now.plus_ms(retention_ms),
             first_sequence: entity.last_sequence.next(),
             events,
-            reply: reply.clone(),
+            reply: if is_produced { Vec::new() } else { reply.clone() },
             lifecycle,
             effects,
         };
@@ -309,13 +325,10 @@ impl<G: Guests, C> Engine<G, C> {
         }
         let event_count = item.events.len() as u64;
         self.counters.events += event_count;
-        self.batches.remember(
-            &item.address,
-            &item.request_id,
-            item.digest,
-            Ok(reply.clone()),
-            sequence,
-        );
+        if !is_produced {
+            let OutcomeItem { address, request_id, digest, .. } = &item;
+            self.batches.remember(address, request_id, *digest, Ok(reply.clone()), sequence);
+        }
         let bytes = item_bytes(&item, event_bytes);
         self.batches.push(Item::Outcome(item), bytes);
         if lifecycle.is_deleted() && self.level >= FormatLevel::DELETIONS {

@@ -1,5 +1,7 @@
 //! Mailboxes: admits requests, and queues those that an entity can't serve yet.
 
+use stead_model::EntityRequest;
+
 use super::{Engine, EngineContext, entities::EntityKey, types};
 use crate::{Guests, RequestEnvelope, Response, StoreReader};
 
@@ -16,31 +18,44 @@ impl<G: Guests, C> Engine<G, C> {
         if let Some(refusal) = self.refusal() {
             return cx.respond(envelope.caller, refusal);
         }
+        self.serve_or_enqueue(envelope, !self.runnable.is_empty(), cx);
+    }
+
+    /// Serves or refuses a request, or puts it into its entity's mailbox and returns the entity. With `yields`, the
+    /// runnable entities go first.
+    pub(super) fn serve_or_enqueue<S: StoreReader>(
+        &mut self,
+        envelope: RequestEnvelope<C>,
+        yields: bool,
+        cx: &mut EngineContext<'_, G, S, C>,
+    ) -> Option<EntityKey> {
         if let Some(refusal) = types::unknown_name(&self.types, &envelope.request) {
-            return self.refuse_unknown(envelope, refusal, cx);
+            self.refuse_unknown(envelope, refusal, cx);
+            return None;
         }
         if self.queued >= self.config.queued_max {
-            return cx.respond(envelope.caller, Response::MailboxFull);
+            cx.respond(envelope.caller, Response::MailboxFull);
+            return None;
         }
         let key = self.entities.find_or_add(envelope.request.address());
-        let Some(entity) = self.entities.get_mut(key) else { return };
+        let entity = self.entities.get_mut(key)?;
         entity.used_at = cx.now;
         entity.recently_used = true;
         if entity.mailbox_len() >= self.config.mailbox_max {
-            return cx.respond(envelope.caller, Response::MailboxFull);
+            cx.respond(envelope.caller, Response::MailboxFull);
+            return None;
         }
         let unserved = if entity.has_requests() {
-            Some(envelope)
-        } else if !self.runnable.is_empty() {
+            envelope
+        } else if yields {
             self.make_runnable(key);
-            Some(envelope)
+            envelope
         } else {
-            self.try_serve(key, envelope, cx)
+            self.try_serve(key, envelope, cx)?
         };
-        if let (Some(envelope), Some(entity)) = (unserved, self.entities.get_mut(key)) {
-            entity.push_request(envelope);
-            self.queued += 1;
-        }
+        self.entities.get_mut(key)?.push_request(unserved);
+        self.queued += 1;
+        Some(key)
     }
 
     /// The response to all requests if the partition accepts none.
@@ -68,12 +83,16 @@ impl<G: Guests, C> Engine<G, C> {
             while let Some(envelope) = self.pop_request(key) {
                 left = left.saturating_sub(1);
                 cx.read_clock();
+                let run = self.runs.waiting_for(key, &envelope.request);
                 if let Some(envelope) = self.try_serve(key, envelope, cx) {
                     if let Some(entity) = self.entities.get_mut(key) {
                         entity.return_request(envelope);
                         self.queued += 1;
                     }
                     break;
+                }
+                if let Some(run) = run {
+                    self.runs.resume(run);
                 }
                 if left == 0 {
                     self.wake(key);
@@ -103,6 +122,26 @@ impl<G: Guests, C> Engine<G, C> {
         if !entity.is_runnable {
             entity.is_runnable = true;
             self.runnable.push_back(key);
+        }
+    }
+
+    /// Refuses some of the requests in an entity's mailbox.
+    pub(super) fn refuse_in_mailbox<S>(
+        &mut self,
+        key: EntityKey,
+        is_refused: impl Fn(&EntityRequest) -> bool,
+        refusal: &Response,
+        cx: &mut EngineContext<'_, G, S, C>,
+    ) {
+        let Some(entity) = self.entities.get_mut(key) else { return };
+        for _ in 0..entity.mailbox_len() {
+            let Some(envelope) = entity.pop_request() else { break };
+            if is_refused(&envelope.request) {
+                self.queued -= 1;
+                cx.respond(envelope.caller, refusal.clone());
+            } else {
+                entity.push_request(envelope);
+            }
         }
     }
 

@@ -17,9 +17,11 @@ mod instances;
 mod mailboxes;
 mod operations;
 mod passivation;
+mod producers;
 mod recorded_answers;
 mod replay;
 mod replay_check;
+mod runs;
 mod snapshot;
 mod snapshot_check;
 mod snapshot_rebuild;
@@ -33,7 +35,6 @@ use std::collections::{BTreeMap, VecDeque};
 
 use stead_model::{Address, EntryId, FormatLevel, MessageStream, Term, TimestampMs};
 
-pub use self::operations::{Leader, Operation};
 use self::{
     batches::Batches,
     budget_queue::BudgetQueue,
@@ -42,9 +43,15 @@ use self::{
     entities::{Activation, Entities, EntityKey},
     eviction::Eviction,
     instances::{InstanceId, Instances},
+    producers::Producers,
+    runs::Runs,
     snapshot_check::SnapshotCheck,
     snapshot_rebuild::Rebuilds,
     types::Types,
+};
+pub use self::{
+    operations::{Leader, Operation},
+    runs::RUN_BYTES_MAX,
 };
 use crate::{
     Action, BatchNumber, Counters, EngineConfig, Guests, Input, PlantedBug, Response,
@@ -96,6 +103,8 @@ pub struct Engine<G: Guests, C> {
     entities: Entities<G::Entity, C>,
     instances: Instances<G>,
     batches: Batches<C>,
+    runs: Runs<C>,
+    producers: Producers,
     pacer: Pacer,
     circuit_breakers: CircuitBreakers,
     /// Entities whose mailboxes can be served.
@@ -142,6 +151,8 @@ impl<G: Guests, C> Engine<G, C> {
             entities: Entities::default(),
             instances: Instances::default(),
             batches: Batches::default(),
+            runs: Runs::default(),
+            producers: Producers::default(),
             circuit_breakers: CircuitBreakers::default(),
             runnable: VecDeque::new(),
             awaiting_budget: BudgetQueue::default(),
@@ -171,7 +182,9 @@ impl<G: Guests, C> Engine<G, C> {
     ) {
         match input {
             Input::Request(envelope) => self.admit(envelope, cx),
+            Input::Run { commands, deadline } => self.admit_run(commands, deadline, cx),
             Input::Committed { through } => {
+                self.producers.commit(through);
                 for (caller, response) in self.batches.commit(through) {
                     cx.respond(caller, response);
                 }
@@ -203,6 +216,7 @@ impl<G: Guests, C> Engine<G, C> {
         self.advance_snapshot_check(cx);
         self.advance_rebuilds(cx);
         self.serve_mailboxes(cx);
+        self.serve_runs(cx);
         self.turn_started = None;
         self.append_open_batch(cx);
         self.evict(cx);
@@ -223,7 +237,9 @@ impl<G: Guests, C> Engine<G, C> {
     /// Whether no request and no batch is in progress.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.queued == 0 && self.batches.is_settled() && self.snapshot_check.is_none()
+        self.queued + self.runs.queued() == 0
+            && self.batches.is_settled()
+            && self.snapshot_check.is_none()
     }
 
     /// The engine's counters.
@@ -231,7 +247,7 @@ impl<G: Guests, C> Engine<G, C> {
     pub fn counters(&self, guests: &G) -> Counters {
         Counters {
             active: self.active as u64,
-            queued: self.queued as u64,
+            queued: (self.queued + self.runs.queued()) as u64,
             memory_bytes: self.instances.memory_bytes(guests) as u64,
             ..self.counters
         }
@@ -254,7 +270,8 @@ impl<G: Guests, C> Engine<G, C> {
     /// Whether a turn is needed even without new inputs.
     pub(crate) fn needs_turn(&self) -> bool {
         let can_append = self.batches.in_flight() < self.config.in_flight_max;
-        let can_serve = !self.runnable.is_empty() || self.awaiting_budget.has_next();
+        let can_serve =
+            !self.runnable.is_empty() || self.awaiting_budget.has_next() || self.runs.has_ready();
         (self.has_capacity() && (can_serve || self.snapshot_check_is_ready()))
             || !self.replaying.is_empty()
             || (!self.replay_queue.is_empty() && self.replaying.len() < self.config.replays_max)
@@ -274,6 +291,7 @@ impl<G: Guests, C> Engine<G, C> {
         response: Response,
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
+        self.runs.note_response(&response);
         let too_early = self.config.has_bug(PlantedBug::ResponsesBeforeCommit)
             || (self.config.has_bug(PlantedBug::QueriesBeforeCommit)
                 && matches!(response, Response::QueryReply(_)));

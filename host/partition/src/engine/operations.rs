@@ -1,9 +1,9 @@
 //! What operators do with an entity without running its code. Each operation is one method of [`Leader`].
 
-use stead_model::{Address, EffectId, Item, TimerFailure, TimestampMs};
+use stead_model::{Address, EffectId, Item, ProducerName, TimerFailure, TimestampMs};
 
 use super::{Activation, Engine, EngineContext};
-use crate::{ActivationStatus, Guests, Response, timer_queue::TimerQueue};
+use crate::{ActivationStatus, Guests, Response, StoreReader, timer_queue::TimerQueue};
 
 /// The approximate size of an operator's change, without texts.
 const CHANGE_BYTES: usize = 64;
@@ -16,6 +16,7 @@ pub struct Leader<'a, G: Guests, C> {
     engine: &'a mut Engine<G, C>,
     timers: &'a TimerQueue,
     guests: &'a G,
+    store: &'a dyn StoreReader,
     now: TimestampMs,
     response: Response,
     /// Whether the response waits for the commit of the open batch.
@@ -47,6 +48,21 @@ impl<G: Guests, C> Leader<'_, G, C> {
         self.record(Item::ResolvedDeadLetter { id, is_retried }, 0);
     }
 
+    /// Forgets a producer. Returns whether the partition knew it.
+    pub fn delete_producer(&mut self, name: &ProducerName) -> bool {
+        let is_known = self.engine.has_producer(name, self.store);
+        match (is_known, self.engine.refusal()) {
+            (Err(fault), _) => self.response = Response::Unavailable(fault.to_string()),
+            (Ok(_), Some(refusal)) => self.response = refusal,
+            (Ok(false), None) => self.require_read_index(),
+            (Ok(true), None) => {
+                self.engine.set_producer(name, None);
+                self.has_recorded = true;
+            }
+        }
+        self.has_recorded
+    }
+
     /// Adds an item to the open batch. Returns false if the partition refuses the operation.
     fn record(&mut self, item: Item, text_bytes: usize) -> bool {
         match self.engine.refusal() {
@@ -66,16 +82,17 @@ impl<G: Guests, C> Leader<'_, G, C> {
     }
 
     /// Runs an operation, and responds when its changes are committed.
-    pub(crate) fn run<S>(
+    pub(crate) fn run<S: StoreReader>(
         engine: &mut Engine<G, C>,
         timers: &TimerQueue,
         operation: Operation<G, C>,
         caller: C,
         cx: &mut EngineContext<'_, G, S, C>,
     ) {
-        let (guests, now) = (&*cx.guests, cx.now);
+        let (guests, store, now) = (&*cx.guests, cx.store, cx.now);
         let response = Response::OperationDone { needs_read_index: false };
-        let mut leader = Leader { engine, timers, guests, now, response, has_recorded: false };
+        let mut leader =
+            Leader { engine, timers, guests, store, now, response, has_recorded: false };
         operation(&mut leader);
         let Leader { response, has_recorded, .. } = leader;
         match has_recorded {

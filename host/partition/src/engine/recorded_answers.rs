@@ -57,6 +57,9 @@ impl<G: Guests, C> Engine<G, C> {
         command: &Command,
         cx: &EngineContext<'_, G, S, C>,
     ) -> Result<Option<Answer>, StoreFault> {
+        if let Some(producer) = command.producer() {
+            return self.producer_answer(command, producer, cx);
+        }
         let recorded = self.recorded_answer(command, cx)?;
         self.counters.duplicate_requests += u64::from(recorded.is_some());
         if recorded.is_none()

@@ -1,6 +1,6 @@
 //! Snapshots: decides when one is due, takes it, and stores it once it is checked.
 
-use stead_model::{Item, SequenceNumber, SnapshotItem};
+use stead_model::{FormatLevel, Item, SequenceNumber, SnapshotItem};
 
 use super::{
     Engine, EngineContext,
@@ -144,6 +144,9 @@ impl<G: Guests, C> Engine<G, C> {
         let bytes = state.len() + address.id.as_str().len();
         let item = SnapshotItem { address, version, sequence, state, drop_events_through };
         self.batches.push(Item::Snapshot(item), bytes);
+        if drop_events_through.is_some() && self.level >= FormatLevel::PRODUCERS {
+            self.batches.push(Item::DropMark, 1);
+        }
         self.counters.snapshots += 1;
         if let Some(caller) = caller {
             self.respond_after(batch, caller, Response::SnapshotStored(sequence), cx);

@@ -2,21 +2,22 @@
 //!
 //! Events are read only when the client's connection takes more. So a slow client holds one page in memory.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use http::StatusCode;
 use stead_api::{CallError, FeedPage, Service};
-use stead_feed::{Cursor, EventId, Feed, FeedError};
+use stead_feed::{Cursor, EventId, Feed, FeedError, KnownDrops};
 use stead_model::{EntityType, EventNames, FeedPosition, PartitionId};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::recent_events::{EncodedEvent, RETRY_DELAY, RecentEvents};
-use crate::{problem::Problem, server_sent_events::ServerSentEvent, service_errors};
+use crate::{
+    feed_pages::{events_dropped, no_public_events, public_events},
+    problem::Problem,
+    server_sent_events::ServerSentEvent,
+    service_errors,
+};
 
 /// How long the read of one partition may delay the others.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,6 +38,9 @@ pub struct EventStream {
     page: VecDeque<EncodedEvent>,
     /// The positions up to which all public events were sent.
     sent: EventId,
+    known_drops: KnownDrops,
+    /// The partition with a gap that the client has not learned of yet.
+    gap: Option<PartitionId>,
 }
 
 #[derive(Clone, Copy)]
@@ -75,6 +79,8 @@ impl EventStream {
             cursors,
             page: VecDeque::new(),
             sent,
+            known_drops: KnownDrops::of_positions(start.positions()),
+            gap: None,
         }
     }
 
@@ -83,9 +89,18 @@ impl EventStream {
         self.sent.text()
     }
 
-    /// Waits for the next public event.
+    /// Waits for the next public event, or a gap.
     pub async fn next_event(&mut self) -> Result<ServerSentEvent, Problem> {
         loop {
+            if let Some(partition) = self.gap.take() {
+                // The stream goes on, because released clients expect that. They ignore events of this type.
+                let data = events_dropped(partition, "keep reading").to_json().into();
+                return Ok(ServerSentEvent {
+                    name: Some("gap"),
+                    id: Some(self.id()),
+                    data: Some(data),
+                });
+            }
             if let Some((event, cursor)) = self.page.pop_front().zip(self.cursors.back()) {
                 self.sent.advance(cursor.partition, event.position);
                 let (id, data) = (Some(self.id()), Some(event.cloud_event));
@@ -183,26 +198,15 @@ impl EventStream {
             return Ok(Progress::RetryLater);
         };
         let page = page?;
-        if (cursor.position, cursor.confirmed_in) == (page.position, Some(generation)) {
+        self.gap = self.known_drops.pass(cursor.partition, &page).then_some(cursor.partition);
+        let is_known = (cursor.position, cursor.confirmed_in) == (page.position, Some(generation));
+        if is_known && self.gap.is_none() {
             return Ok(Progress::RetryLater);
         }
         (cursor.position, cursor.confirmed_in) = (page.position, Some(generation));
         self.page.extend(page.events.into_iter().map(EncodedEvent::from));
         Ok(Progress::Advanced)
     }
-}
-
-/// The names of a type's public events. `None` if it has none, or isn't deployed.
-pub fn public_events(service: &dyn Service, entity_type: &EntityType) -> Option<BTreeSet<String>> {
-    let types = service.types();
-    let deployed = types.iter().find(|one| one.manifest.entity_type == *entity_type)?;
-    Some(deployed.manifest.public_events.clone()).filter(|names| !names.is_empty())
-}
-
-pub fn no_public_events(name: &str) -> Problem {
-    let name: String = name.chars().take(80).collect();
-    let detail = format!("{name:?} is no deployed type with `public-events` in its entity.toml");
-    Problem::new(StatusCode::NOT_FOUND, "no-public-events", detail)
 }
 
 fn position_lost() -> Problem {

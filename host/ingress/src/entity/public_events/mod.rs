@@ -2,11 +2,14 @@
 //!
 //! The id of a server-sent event has the client's position in each partition. A client that connects again sends it
 //! in the header `Last-Event-ID`, and continues after that event, on any node.
+//!
+//! With the parameter `cursor`, the same path has [`pages`].
 
 mod event_stream;
+mod pages;
 mod recent_events;
 
-use std::{ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, future, stream};
 use http::{Method, Request, Response, StatusCode};
@@ -15,13 +18,11 @@ use stead_feed::{Cursor, EventId, Feed};
 use stead_model::{EntityType, FeedPosition, PartitionId};
 
 pub use self::recent_events::RecentEventsByType;
-use self::{
-    event_stream::{EventStream, no_public_events, public_events},
-    recent_events::feed_of,
-};
+use self::{event_stream::EventStream, recent_events::feed_of};
 use super::{Ingress, access::SharedData, ingress_body::IngressBody, target};
 use crate::{
     bearer_token,
+    feed_pages::{no_public_events, partition_range, public_events},
     problem::Problem,
     query_pairs,
     server_sent_events::{self, ServerSentEvent},
@@ -43,7 +44,7 @@ pub fn type_in_path(path: &str) -> Option<&str> {
     path.strip_prefix(PREFIX)
 }
 
-/// Sends the events of a type until the client leaves.
+/// Sends the events of a type until the client leaves, or one page of them.
 pub async fn follow<B>(
     ingress: &Arc<Ingress>,
     request: &Request<B>,
@@ -58,9 +59,10 @@ pub async fn follow<B>(
     let service = &ingress.service;
     service.check_types_synced().map_err(|error| service_errors::call_problem(error, &[]))?;
     let name = target::decode("the type", entity_type)?;
-    let entity_type =
-        name.parse().ok().filter(|entity_type| public_events(&**service, entity_type).is_some());
-    let entity_type: EntityType = entity_type.ok_or_else(|| no_public_events(&name))?;
+    if pages::is_requested(request) {
+        return Box::pin(pages::read(ingress, request, &name)).await;
+    }
+    let entity_type = public_type(ingress, &name)?;
     let data = SharedData::Events(entity_type.clone());
     data.authorize(ingress, bearer_token::find(request.headers())).await?;
     let permit = server_sent_events::follower_permit(&ingress.event_followers, "events")?;
@@ -87,21 +89,23 @@ pub async fn follow<B>(
     Ok(response.map(IngressBody::Streamed))
 }
 
+/// The deployed type with this name, if it has public events.
+fn public_type(ingress: &Ingress, name: &str) -> Result<EntityType, Problem> {
+    let is_public = |entity_type: &_| public_events(&*ingress.service, entity_type).is_some();
+    name.parse().ok().filter(is_public).ok_or_else(|| no_public_events(name))
+}
+
 /// Where a request starts reading.
 async fn start<B>(ingress: &Ingress, feed: &Feed, request: &Request<B>) -> Result<Cursor, Problem> {
     let malformed = |detail: String| Problem::bad_request("malformed-argument", detail);
-    let (mut after, mut partitions) = (None, 0..=ingress.service.node_status().partitions - 1);
+    let (mut after, mut partitions) = (None, partition_range(&*ingress.service, None)?);
     let mut is_live = false;
     for (name, value) in query_pairs::parse(request.uri().query().unwrap_or_default())? {
         match (&*name, &*value) {
             ("after", _) => after = Some(value),
             ("start", "now") => is_live = true,
             ("start", "first") => is_live = false,
-            ("partitions", _) => {
-                partitions = parse_range(&value, *partitions.end()).ok_or_else(|| {
-                    malformed(format!("partitions: expected a range within 0-{}", partitions.end()))
-                })?;
-            }
+            ("partitions", _) => partitions = partition_range(&*ingress.service, Some(&value))?,
             _ => {
                 let known = "after=POSITION, start=first, start=now and partitions=0-31";
                 return Err(malformed(format!("{name}={value} is unknown; known are {known}")));
@@ -129,24 +133,4 @@ async fn start<B>(ingress: &Ingress, feed: &Feed, request: &Request<B>) -> Resul
         )
     })?;
     feed.end(partitions).await.map_err(|error| service_errors::call_problem(error, &[]))
-}
-
-/// Parses `FIRST-LAST`.
-fn parse_range(text: &str, last: u16) -> Option<RangeInclusive<u16>> {
-    let (from, to) = text.split_once('-')?;
-    let range: RangeInclusive<u16> = from.parse().ok()?..=to.parse().ok()?;
-    (!range.is_empty() && *range.end() <= last).then_some(range)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn range_is_within_the_partitions() {
-        assert_eq!(parse_range("0-31", 63), Some(0..=31));
-        for text in ["", "7", "-7", "7-", "8-7", "0-64", "a-b"] {
-            assert_eq!(parse_range(text, 63), None, "{text:?}");
-        }
-    }
 }

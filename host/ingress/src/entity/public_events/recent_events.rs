@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use stead_api::{FeedEvent, Service};
 use stead_feed::{Cursor, Feed, FeedError};
 use stead_model::{
-    Backoff, EntityType, Event, FeedPosition, PartitionId, RecordedEvent, TypeVersion,
+    Backoff, EntityType, EntryId, Event, FeedPosition, PartitionId, RecordedEvent, TypeVersion,
 };
 use tokio::{sync::watch, time::sleep};
 
@@ -38,7 +38,7 @@ pub struct RecentEventsByType(Arc<Mutex<BTreeMap<EntityType, watch::Sender<Recen
 pub struct EventBuffer {
     /// Whether the last read of the feed has succeeded.
     pub is_available: bool,
-    /// Increases when the buffer starts again, because its events were lost with a quorum.
+    /// Increases when the buffer starts again, because its events were lost with a quorum, or it has a gap.
     pub generation: u64,
     /// No event after this position is missing.
     start: FeedPosition,
@@ -68,7 +68,8 @@ impl RecentEventsByType {
         }
         let (sender, receiver) = watch::channel(RecentEvents::new());
         types.insert(entity_type.clone(), sender.clone());
-        tokio::spawn(self.clone().run(feed.clone(), entity_type.clone(), sender));
+        let feed = Feed { shows_dropped: true, ..feed.clone() };
+        tokio::spawn(self.clone().run(feed, entity_type.clone(), sender));
         receiver
     }
 
@@ -119,8 +120,8 @@ async fn fill_buffer(feed: &Feed, partition: PartitionId, sender: &watch::Sender
             let events = page.events.into_iter().map(EncodedEvent::from).collect();
             sender.send_modify(|all| {
                 let buffer = all.entry(partition).or_default();
-                if std::mem::take(&mut is_first) {
-                    // The buffer starts after this page.
+                if std::mem::take(&mut is_first) || page.last_drop != EntryId::default() {
+                    // The buffer starts after this page. So each client reads the feed itself, and learns of a gap.
                     let (generation, start) = (buffer.generation + 1, page.position);
                     *buffer = EventBuffer { generation, start, ..EventBuffer::default() };
                 } else {

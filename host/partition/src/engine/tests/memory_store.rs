@@ -8,8 +8,8 @@ use std::{
 
 use stead_model::{
     Address, EffectId, EntityType, Event, EventQueueId, FeedPosition, Item, Lifecycle, LogIndex,
-    OutcomeItem, RequestId, SequenceNumber, SnapshotItem, SubscriptionCursor, SubscriptionId,
-    TimerPosition, TimerSchedule, TimestampMs, TypeVersion,
+    OutcomeItem, ProducerName, ProducerState, RequestId, SequenceNumber, SnapshotItem,
+    SubscriptionCursor, SubscriptionId, TimerPosition, TimerSchedule, TimestampMs, TypeVersion,
 };
 
 use crate::{
@@ -32,6 +32,7 @@ pub struct StoredEntity {
 #[derive(Clone, Default)]
 pub struct MemoryStore {
     pub entities: Rc<RefCell<BTreeMap<Address, StoredEntity>>>,
+    pub producers: Rc<RefCell<BTreeMap<ProducerName, ProducerState>>>,
     /// The effects that aren't completed. Tests add them.
     pub effects: Rc<RefCell<Vec<PendingEffect>>>,
     /// The timers, by due time. Tests add them.
@@ -115,10 +116,16 @@ impl MemoryStore {
                         sequence: SequenceNumber(entity.last),
                         expires_at: item.expires_at,
                     };
-                    entity.replies.insert(RequestId::Caller(item.key.clone()), reply);
+                    let id = RequestId::parse(&item.key);
+                    entity.replies.insert(id.unwrap_or(RequestId::Caller(item.key.clone())), reply);
                 }
+                Item::Producer(name, Some(state)) => {
+                    self.producers.borrow_mut().insert(name.clone(), *state);
+                }
+                Item::Producer(name, None) => drop(self.producers.borrow_mut().remove(name)),
                 Item::Membership(_)
                 | Item::DeletionMark
+                | Item::DropMark
                 | Item::TimerDue { .. }
                 | Item::CompletedStream(..)
                 | Item::CancelledTimer(..)
@@ -146,6 +153,11 @@ impl MemoryStore {
 }
 
 impl StoreReader for MemoryStore {
+    fn producers(&self) -> Result<Vec<(ProducerName, ProducerState)>, StoreFault> {
+        self.check_damage()?;
+        Ok(self.producers.borrow().clone().into_iter().collect())
+    }
+
     fn entity(&self, address: &Address) -> Result<Option<EntityRecord>, StoreFault> {
         self.check_damage()?;
         Ok(self.entities.borrow().get(address).map(|stored| EntityRecord {
@@ -288,6 +300,12 @@ impl StoreReader for MemoryStore {
         let read: Vec<_> = left.by_ref().take(count_max).cloned().collect();
         let position = read.last().map_or(after, |(position, _)| *position);
         let events = read.into_iter().map(|(_, event)| event).collect();
-        Ok(FeedPage { events, position, is_last: left.next().is_none(), is_from_log })
+        Ok(FeedPage {
+            events,
+            position,
+            is_last: left.next().is_none(),
+            last_drop: Default::default(),
+            is_from_log,
+        })
     }
 }

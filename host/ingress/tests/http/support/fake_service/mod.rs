@@ -1,5 +1,6 @@
 //! A fake [`Service`](stead_api::Service), whose replies are closures.
 
+mod batches;
 mod calls;
 mod cluster;
 mod collections;
