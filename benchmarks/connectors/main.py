@@ -17,7 +17,8 @@ from connectors.stead import Stead
 MIB = 1 << 20
 BATCH_COLUMNS = ["load", "commands a second", "slices", "of single commands", f"budget: {batches.BUDGET} ×"]
 RATE_COLUMNS = ["connector", "records a second", "batches", "of batches", "own client", "its rate", "of that"]
-LOAD_COLUMNS = ["connector", "lag at this rate", "p50", "p99", "peak memory", "with ten times the records"]
+MEMORY_COLUMNS = ["connector", "peak memory", "with ten times the records", "ratio"]
+LAG_COLUMNS = ["connector", "half of its rate", "records sent a second", "lag p50", "lag p99"]
 
 Rows = list[list[str]]
 
@@ -37,20 +38,22 @@ class Benchmark:
         self.options = options
         self.batch_rows: Rows = []
         self.rate_rows: Rows = []
-        self.load_rows: Rows = []
+        self.memory_rows: Rows = []
+        self.lag_rows: Rows = []
 
     def measure_batches(self) -> None:
         with workspace("benchmark batches") as directory, Stead(directory, partitions=None) as stead:
             for row in batches.compare_with_single_commands(stead, self.options.commands):
                 report(self.batch_rows, row)
 
-    def measure_system(self, driver_class: type[Driver]) -> None:
+    def measure_system(self, driver_class: type[Driver], direction: Direction) -> None:
         driver_class.install()
-        with workspace(f"benchmark {driver_class.name}") as directory, running(driver_class, directory) as driver:
-            with Stead(directory, partitions=None) as stead:
-                for direction in driver.guarantees:
-                    if self.options.direction in (None, direction.value):
-                        self.measure_connector(stead, driver, direction)
+        with (
+            workspace(f"benchmark {driver_class.name} {direction.value}") as directory,
+            running(driver_class, directory) as driver,
+            Stead(directory, partitions=None) as stead,
+        ):
+            self.measure_connector(stead, driver, direction)
 
     def measure_connector(self, stead: Stead, driver: Driver, direction: Direction) -> None:
         name, count = f"{driver.name} {direction.value}", self.options.records
@@ -61,16 +64,18 @@ class Benchmark:
         with flow.connector:
             flow.warm_up()
             small, large = flow.work_off(count), flow.work_off(10 * count)
-            lag = flow.measure_lag(large.per_second / 2, self.options.lag_seconds)
-        rate = large.per_second
-        beside_client = [driver.client_names[direction], f"{client:,.0f}", f"{rate / client:.2f} ×"]
-        report(self.rate_rows, [name, f"{rate:,.0f}", f"{batch:,.0f}", f"{rate / batch:.2f} ×", *beside_client])
-        memory = [f"{backlog.peak_bytes / MIB:.0f} MiB" for backlog in (small, large)]
+            rate = large.per_second
+            beside_client = [driver.client_names[direction], f"{client:,.0f}", f"{rate / client:.2f} ×"]
+            report(self.rate_rows, [name, f"{rate:,.0f}", f"{batch:,.0f}", f"{rate / batch:.2f} ×", *beside_client])
+            memory = [f"{backlog.peak_bytes / MIB:.1f} MiB" for backlog in (small, large)]
+            report(self.memory_rows, [name, *memory, f"{large.peak_bytes / small.peak_bytes:.2f} ×"])
+            lag = flow.measure_lag(rate / 2, self.options.lag_seconds)
         lags = [f"{ms:,.0f} ms" for ms in (lag.p50_ms, lag.p99_ms)]
-        report(self.load_rows, [name, f"{lag.per_second:,.0f}", *lags, *memory])
+        report(self.lag_rows, [name, f"{rate / 2:,.0f}", f"{lag.per_second:,.0f}", *lags])
 
     def print_tables(self) -> None:
-        tables = (BATCH_COLUMNS, self.batch_rows), (RATE_COLUMNS, self.rate_rows), (LOAD_COLUMNS, self.load_rows)
+        tables = [(BATCH_COLUMNS, self.batch_rows), (RATE_COLUMNS, self.rate_rows)]
+        tables += [(MEMORY_COLUMNS, self.memory_rows), (LAG_COLUMNS, self.lag_rows)]
         for columns, rows in tables:
             if rows:
                 print(line(columns), "|" + "---|" * len(columns), *map(line, rows), "", sep="\n")
@@ -103,7 +108,9 @@ def main() -> None:
     end_on_signals()
     try:
         results = [succeeds(benchmark.measure_batches)] if "batches" in names else []
-        results += [succeeds(benchmark.measure_system, driver) for driver in drivers]
+        for driver in drivers:
+            directions = [each for each in driver.guarantees if options.direction in (None, each.value)]
+            results += [succeeds(benchmark.measure_system, driver, direction) for direction in directions]
     finally:
         benchmark.print_tables()
     sys.exit(0 if all(results) else 1)

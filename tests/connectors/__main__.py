@@ -12,8 +12,8 @@ from connectors.driver import Direction
 from connectors.jobs import Job, end_on_signals
 from connectors.stead import program
 
-# The share of the machine that a job takes. `outage` mostly waits.
-WEIGHTS = {"outage": 1, "faults": 2, "flights": 2, "checks": 2}
+# The share of the machine that a job takes, in the order of the starts. `outage` mostly waits.
+WEIGHTS = {"flights": 2, "outage": 1, "faults": 2, "checks": 2}
 FLIGHT_SYSTEMS = ("kafka", "postgres", "parquet")
 
 
@@ -22,16 +22,18 @@ def parse() -> argparse.Namespace:
     parser.add_argument("systems", nargs="*", metavar="SYSTEM", help=f"{', '.join(systems.MODULES)}; default: all")
     parser.add_argument("--scenario", action="append", choices=WEIGHTS, help="default: all; `flights` needs no SYSTEM")
     parser.add_argument("--direction", choices=[direction.value for direction in Direction], help="default: both")
-    parser.add_argument("--long", action="store_true", help="100,000 records, a minute of outage, and all flights")
+    parser.add_argument("--check", default="", metavar="TEXT", help="only the checks with this text in their names")
+    parser.add_argument("--long", action="store_true", help="100,000 records, a minute down, all flights; no checks")
     parser.add_argument("--jobs", type=int, default=4, help="jobs at once; twice as many outages (default: 4)")
     parser.add_argument("--install", action="store_true", help="only install the servers")
     return parser.parse_args()
 
 
 def plan(options: argparse.Namespace) -> list[Job]:
-    scenarios = options.scenario or [name for name in WEIGHTS if name != "flights" or not options.systems]
+    left_out = {"flights": options.systems, "checks": options.long}
+    default = ["checks"] if options.check else [name for name in WEIGHTS if not left_out.get(name)]
     jobs = []
-    for scenario in scenarios:
+    for scenario in options.scenario or default:
         if scenario == "flights":
             drivers = tuple(systems.load([name])[0] for name in FLIGHT_SYSTEMS)
             jobs.append(Job(scenario, drivers, (), options.long))
@@ -39,7 +41,7 @@ def plan(options: argparse.Namespace) -> list[Job]:
         for driver in systems.load(options.systems):
             directions = tuple(each for each in driver.guarantees if options.direction in (None, each.value))
             if directions:
-                jobs.append(Job(scenario, (driver,), directions, options.long))
+                jobs.append(Job(scenario, (driver,), directions, options.long, options.check))
     return jobs
 
 

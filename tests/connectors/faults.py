@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from connectors.driver import Direction, Driver
 from connectors.pipeline import Pipeline, pipelines
 from connectors.proxy import Proxy
+from connectors.records import Guarantee
 from connectors.stead import Stead
 from connectors.waiting import TIMEOUT_S, require, wait_until
 
@@ -20,8 +21,8 @@ RECORDS_SHORT, RECORDS_LONG = 3_000, 100_000
 RANDOM_ROUNDS_LONG = 2
 # In this time, a sink sends the records that it has got to its frozen server.
 SINK_WRITE_S = 0.3
-# A fault follows the release of the records within this time.
-CAUGHT_DELAY_S, RANDOM_DELAY_S = 0.02, 0.15
+# A random fault follows the release of the records within this time.
+RANDOM_DELAY_S = 0.15
 ATTEMPTS_MAX = 10
 
 # Injects a fault, and returns the function that heals it.
@@ -31,8 +32,8 @@ Fault = Callable[[], Callable[[], None]]
 def run(stead: Stead, driver: Driver, directions: Sequence[Direction], is_long: bool) -> Iterator[str]:
     rounds = RANDOM_ROUNDS_LONG if is_long else 0
     total = RECORDS_LONG if is_long else RECORDS_SHORT
-    # Each of the four faults takes a share, a frozen instance two more, and the start and the end one each.
-    share = math.ceil(total / (6 * (1 + rounds) + 2))
+    # Each of the four faults takes a share, a frozen instance three more, and the start and the end one each.
+    share = math.ceil(total / (7 * (1 + rounds) + 2))
     with pipelines(stead, driver, directions, share) as flows:
         scenario = Scenario(stead, driver, flows, share)
         for name, fault in scenario.faults().items():
@@ -44,11 +45,15 @@ def run(stead: Stead, driver: Driver, directions: Sequence[Direction], is_long: 
             flow.send(max(total - len(flow.sent), share))
         for flow in flows:
             yield f"{flow.direction.value}: {flow.finish()}; {scenario.describe()}"
+            # A source without deduplication is the control: it shows that these faults double records.
+            if flow.is_source and flow.guarantee is Guarantee.AT_LEAST_ONCE:
+                require(flow.count() > len(flow.sent), "the faults have made the source repeat no record")
 
 
 class Scenario:
     def __init__(self, stead: Stead, driver: Driver, flows: list[Pipeline], share: int) -> None:
         self.stead, self.driver, self.flows, self.share = stead, driver, flows, share
+        self.sources = [flow for flow in flows if flow.is_source]
         self.sinks = [flow for flow in flows if not flow.is_source]
         self.injected: collections.Counter[str] = collections.Counter()
         self.caught = 0
@@ -69,20 +74,20 @@ class Scenario:
         return f"{counts}; {self.caught} of them with records caught in flight"
 
     def inject_in_flight(self, name: str, fault: Fault) -> None:
-        """A source has sent records, and has no response. A sink has got records, and its server is frozen.
+        """Stead has stored records, and the source has no response. A sink has got records, and its server is frozen.
 
         A sink without a server can be quicker than the fault, which is then repeated.
         """
         for _ in range(ATTEMPTS_MAX):
             first = self.catch()
+            # The request of a frozen source arrives only after its successor has sent the same records.
+            if fault != self.freeze_connectors:
+                for flow in self.sources:
+                    self.store_without_response(flow)
             if self.sinks:
                 self.driver.freeze()
-                self.release(self.sinks, first)
+                self.release_to_sinks(first)
                 time.sleep(SINK_WRITE_S if self.driver.server else 0)
-            # The request of a frozen source arrives only when the source wakes up.
-            if fault != self.freeze_connectors:
-                self.release([flow for flow in self.flows if flow.is_source], first)
-                time.sleep(random.uniform(0, CAUGHT_DELAY_S))
             heal = fault()
             was_in_flight = self.driver.server or all(flow.missing() for flow in self.sinks)
             self.driver.thaw()
@@ -107,14 +112,17 @@ class Scenario:
         self.busy_port = random.choice(self.flows).record_valve.holder()
         return first
 
-    def release(self, flows: list[Pipeline], first: dict[Pipeline, int]) -> None:
-        """Lets the caught records pass. A source gets no response."""
-        for flow in flows:
-            if flow.is_source:
-                flow.instance.proxy.responses.shut(Proxy.EVERYTHING)
+    def release_to_sinks(self, first: dict[Pipeline, int]) -> None:
+        for flow in self.sinks:
             flow.record_valve.open()
-        for flow in flows:
             require(flow.record_valve.wait_passed(first[flow], TIMEOUT_S), "the proxy has passed no record")
+
+    def store_without_response(self, source: Pipeline) -> None:
+        """Lets the caught records pass, and waits until Stead has some of them."""
+        missing = source.missing()
+        source.instance.proxy.responses.shut(Proxy.EVERYTHING)
+        source.record_valve.open()
+        source.connector.wait_until("Stead has stored caught records", lambda: source.missing() < missing)
 
     def recover(self, name: str, heal: Callable[[], None]) -> None:
         self.injected[name] += 1
@@ -167,6 +175,9 @@ class Scenario:
             self.send_share()
             for instance in frozen:
                 instance.proxy.open()
+            # An instance that wakes up cancels its overdue request, so Stead must handle that request before.
+            self.send_share()
+            for instance in frozen:
                 instance.connector.thaw()
             self.send_share()
             for flow, instance in zip(self.flows, frozen, strict=True):

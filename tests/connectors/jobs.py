@@ -15,7 +15,7 @@ from connectors import faults, outage
 from connectors.driver import Direction, Driver
 from connectors.process import ROOT
 from connectors.stead import Stead
-from connectors.waiting import Failure
+from connectors.waiting import require
 
 KEPT_LOGS = ROOT / "target" / "connector-logs"
 LOG_TAIL_LINES = 12
@@ -29,6 +29,8 @@ class Job:
     drivers: tuple[type[Driver], ...]
     directions: tuple[Direction, ...]
     is_long: bool
+    # A part of the names of the checks to run.
+    check_filter: str = ""
 
     @property
     def name(self) -> str:
@@ -42,32 +44,48 @@ class Job:
         try:
             with workspace(self.name) as directory, contextlib.ExitStack() as stack:
                 drivers = [stack.enter_context(running(driver, directory)) for driver in self.drivers]
-                stead = stack.enter_context(Stead(directory, nodes=3 if self.scenario == "faults" else 1))
-                for result in self.run(stead, drivers):
-                    print(f"     {self.name}: {result}", flush=True)
-        except Exception:
+                if self.has_work(drivers[0]):
+                    stead = stack.enter_context(Stead(directory, nodes=3 if self.scenario == "faults" else 1))
+                    for result in self.run(stead, drivers):
+                        print(f"     {self.name} ({time.monotonic() - start:.0f} s): {result}", flush=True)
+        except (Exception, SystemExit):
             print(f"FAIL {self.name} ({time.monotonic() - start:.0f} s)\n{traceback.format_exc()}", flush=True)
             sys.exit(1)
         print(f"ok   {self.name} ({time.monotonic() - start:.0f} s)", flush=True)
+
+    def has_work(self, driver: Driver) -> bool:
+        return bool({"outage": driver.server, "checks": driver.checks()}.get(self.scenario, True))
 
     def run(self, stead: Stead, drivers: list[Driver]) -> Iterator[str]:
         driver = drivers[0]
         match self.scenario:
             case "faults":
                 yield from faults.run(stead, driver, self.directions, self.is_long)
-            case "outage" if driver.server:
-                yield from outage.run(stead, driver, self.directions, self.is_long)
             case "outage":
-                yield "there is no server"
+                yield from outage.run(stead, driver, self.directions, self.is_long)
             case "checks":
-                for check in driver.checks():
-                    check(stead)
-                    yield getattr(check, "__name__", "a check")
+                yield from run_checks(stead, driver, self.check_filter)
             case "flights":
                 # Only this job pays for importing pandas.
                 from connectors import flights
 
                 yield from flights.run(stead, driver, drivers[1:], self.is_long)
+
+
+def run_checks(stead: Stead, driver: Driver, part_of_name: str) -> Iterator[str]:
+    """After a failed check, the others still run."""
+    checks = [check for check in driver.checks() if part_of_name in check.__name__]
+    require(checks, f"no check of {driver.name} has '{part_of_name}' in its name")
+    failed = []
+    for check in checks:
+        try:
+            check(stead)
+        except Exception:
+            failed.append(check.__name__)
+            yield f"{check.__name__} has failed\n{traceback.format_exc()}"
+        else:
+            yield check.__name__
+    require(not failed, f"these checks have failed: {', '.join(failed)}")
 
 
 def end_on_signals() -> None:
@@ -76,7 +94,7 @@ def end_on_signals() -> None:
     def end(number: int, _: object) -> None:
         for each in (signal.SIGTERM, signal.SIGINT):
             signal.signal(each, signal.SIG_IGN)
-        raise Failure("the time limit is reached") if number == signal.SIGALRM else SystemExit("interrupted")
+        raise SystemExit("the time limit is reached" if number == signal.SIGALRM else "interrupted")
 
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGALRM):
         signal.signal(number, end)

@@ -10,7 +10,7 @@ from connectors.driver import Direction, Driver
 from connectors.proxy import Proxy, Valve
 from connectors.records import Guarantee, Record, check_delivery, numbered, numbered_stream
 from connectors.stead import Stead
-from connectors.waiting import POLL_INTERVAL_S, TIMEOUT_S, Failure, require
+from connectors.waiting import TIMEOUT_S, Failure, pause, require
 
 # The connector's `timeout`. A short one lets it name a silent server soon.
 CONNECTOR_TIMEOUT_S = 5
@@ -73,22 +73,25 @@ class Pipeline:
     def arrived(self) -> Sequence[Record]:
         return self.stead.read(self.stream) if self.is_source else list(self.driver.read(self.stream))
 
+    def count(self) -> int:
+        return self.stead.count(self.stream) if self.is_source else self.driver.count(self.stream)
+
     def missing(self) -> int:
-        count = self.stead.count(self.stream) if self.is_source else self.driver.count(self.stream)
-        if self.guarantee is Guarantee.AT_LEAST_ONCE and count >= len(self.sent):
+        count = self.count()
+        if self.guarantee is Guarantee.AT_LEAST_ONCE and (self.is_source or count >= len(self.sent)):
             count = len({record["serial"] for record in self.arrived()})
         return max(len(self.sent) - count, 0)
 
     def wait_delivered(self) -> None:
         """Waits until all records have arrived, for as long as there is progress."""
-        fewest, deadline = len(self.sent) + 1, 0.0
+        start, fewest, deadline = time.monotonic(), len(self.sent) + 1, 0.0
         while missing := self.missing():
             self.connector.require_running()
             if missing < fewest:
                 fewest, deadline = missing, time.monotonic() + TIMEOUT_S
             if time.monotonic() > deadline:
                 self.check()
-            time.sleep(POLL_INTERVAL_S)
+            pause(start)
 
     def check(self) -> int:
         try:

@@ -17,7 +17,9 @@ from connectors.waiting import wait_until
 
 # Producers need this level. A new cluster raises its level a moment after it is created.
 FORMAT_LEVEL = 8
-BATCH_LINES = 500
+# A batch may be sent whole before its response is read if it has at most 4,096 lines and 4 MiB.
+BATCH_LINES, BATCH_BYTES = 4_000, 3 << 20
+COMPACT = json.JSONEncoder(separators=(",", ":"))
 
 
 def program() -> Path:
@@ -120,14 +122,16 @@ class Stead:
 
     def publish(self, stream: Stream, records: Iterable[Record]) -> None:
         """Publishes each record once. Only one thread at a time may publish to a stream."""
-        remaining = iter(records)
-        while batch := list(itertools.islice(remaining, BATCH_LINES)):
-            lines = [
-                {"topic": stream.name, "key": record[stream.key], "body": record}
-                | {"producer": f"test/{stream.name}", "producer-sequence": next(self.serials)}
-                for record in batch
-            ]
-            self.send_until_accepted(json_lines(lines))
+        body, lines = bytearray(), 0
+        for record in records:
+            identity = {"producer": f"test/{stream.name}", "producer-sequence": next(self.serials)}
+            body += json_lines([{"topic": stream.name, "key": record[stream.key], "body": record} | identity])
+            lines += 1
+            if lines == BATCH_LINES or len(body) >= BATCH_BYTES:
+                self.send_until_accepted(bytes(body))
+                body, lines = bytearray(), 0
+        if body:
+            self.send_until_accepted(bytes(body))
 
     def send_until_accepted(self, body: bytes) -> None:
         wait_until("Stead accepts a batch", lambda: send_batch(self.running().ingress, body))
@@ -170,9 +174,11 @@ class FeedReader:
         self.stream = stream
         self.positions: dict[int, str] = {}
         self.records: list[Record] = []
+        self.partitions = 0
 
     def catch_up(self, port: int) -> bool:
-        for partition in range(get(port, "/status")["partitions"]):
+        self.partitions = self.partitions or get(port, "/status")["partitions"]
+        for partition in range(self.partitions):
             while self.read_page(port, partition):
                 pass
         return True
@@ -190,7 +196,7 @@ class FeedReader:
 
 
 def json_lines(lines: Iterable[object]) -> bytes:
-    return "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines).encode()
+    return "".join(COMPACT.encode(line) + "\n" for line in lines).encode()
 
 
 def send_batch(port: int, body: bytes) -> bytes:
