@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
-use stead_model::{FeedPosition, PartitionId};
+use stead_model::{EntryId, FeedPosition, PartitionId};
+
+use crate::known_drops::{ANY_DROP, KnownDrops};
 
 /// The version of the text that [`Cursor`] writes.
 const VERSION: u32 = 1;
@@ -10,9 +12,13 @@ const VERSION: u32 = 1;
 /// Where a reader continues in each of its partitions.
 ///
 /// Readers store the text and don't look into it. The text has a version and names its partitions, as in
-/// `v1.0_3-512-1.7_0-0-0`. So it keeps its meaning if the cluster gets other partitions.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cursor(pub(crate) BTreeMap<PartitionId, FeedPosition>);
+/// `v1.0_3-512-1.7_0-0-0`. So it keeps its meaning if the cluster gets other partitions. A partition's
+/// [known drop](KnownDrops) follows its position, as in `0_3-512-1_3-900` or `0_0-0-0_any`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Cursor {
+    pub(crate) positions: BTreeMap<PartitionId, FeedPosition>,
+    pub(crate) known_drops: KnownDrops,
+}
 
 /// Why a reader can't continue at a cursor. Nothing was read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,20 +45,45 @@ impl Cursor {
 
     /// The position in each partition, in the order of the partitions.
     pub fn positions(&self) -> impl Iterator<Item = (PartitionId, FeedPosition)> {
-        self.0.iter().map(|(partition, position)| (*partition, *position))
+        self.positions.iter().map(|(partition, position)| (*partition, *position))
+    }
+
+    /// The cursor of a reader that accepts whatever retention has dropped until its next page.
+    #[must_use]
+    pub fn accepting_drops(self) -> Self {
+        let any = self.positions.keys().map(|partition| (*partition, ANY_DROP)).collect();
+        Self { known_drops: KnownDrops(any), ..self }
+    }
+
+    /// Adds the part of the text for one partition. A partition that is named twice has no certain position.
+    fn add_part(&mut self, part: &str) -> Option<()> {
+        let mut fields = part.splitn(3, '_');
+        let partition = PartitionId(fields.next()?.parse().ok()?);
+        let position = parse_position(fields.next()?)?;
+        if let Some(drop) = fields.next() {
+            self.known_drops.0.insert(partition, parse_drop(drop)?);
+        }
+        self.positions.insert(partition, position).is_none().then_some(())
     }
 }
 
 impl FromIterator<(PartitionId, FeedPosition)> for Cursor {
     fn from_iter<I: IntoIterator<Item = (PartitionId, FeedPosition)>>(positions: I) -> Self {
-        Self(positions.into_iter().collect())
+        Self { positions: positions.into_iter().collect(), known_drops: KnownDrops::default() }
     }
 }
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "v{VERSION}")?;
-        self.positions().try_for_each(|(partition, position)| write!(f, ".{partition}_{position}"))
+        self.positions().try_for_each(|(partition, position)| {
+            write!(f, ".{partition}_{position}")?;
+            match self.known_drops.0.get(&partition) {
+                None => Ok(()),
+                Some(&ANY_DROP) => f.write_str("_any"),
+                Some(EntryId { term, index }) => write!(f, "_{term}-{index}"),
+            }
+        })
     }
 }
 
@@ -66,13 +97,9 @@ impl FromStr for Cursor {
             VERSION => {}
             other => return Err(CursorError::UnknownVersion(other)),
         }
-        let positions = parts.split('.').map(|part| {
-            let (partition, position) = part.split_once('_')?;
-            Some((PartitionId(partition.parse().ok()?), parse_position(position)?))
-        });
-        // A partition that is named twice has no certain position.
-        let is_whole = |cursor: &Self| cursor.0.len() == parts.split('.').count();
-        positions.collect::<Option<Self>>().filter(is_whole).ok_or(CursorError::Malformed)
+        let mut cursor = Self::default();
+        let added = parts.split('.').try_for_each(|part| cursor.add_part(part));
+        added.map(|()| cursor).ok_or(CursorError::Malformed)
     }
 }
 
@@ -116,6 +143,13 @@ fn parse_position(text: &str) -> Option<FeedPosition> {
     text.parse().ok().filter(|position| *position != FeedPosition::END)
 }
 
+fn parse_drop(text: &str) -> Option<EntryId> {
+    match text {
+        "any" => Some(ANY_DROP),
+        _ => Some(parse_position(&format!("{text}-0"))?.entry),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -130,6 +164,15 @@ mod tests {
         let end = format!("0-0-0.{}", FeedPosition::END);
         for id in ["", "3-512-1", "3-512-1.", "3-512-1.0-0-0.0-0-0", text, &end] {
             assert_eq!(parse(id), None, "{id:?}");
+        }
+    }
+
+    #[test]
+    fn known_drops_are_part_of_the_text() {
+        let text = "v1.0_0-0-0_any.1_3-512-1_3-900.2_3-7-1";
+        assert_eq!(text.parse::<Cursor>().map(|cursor| cursor.to_string()), Ok(text.into()));
+        for text in ["v1.0_1-1-1_", "v1.0_1-1-1_3", "v1.0_1-1-1_3-4-5", "v1.0_1-1-1_any_any"] {
+            assert_eq!(text.parse::<Cursor>(), Err(CursorError::Malformed), "{text:?}");
         }
     }
 

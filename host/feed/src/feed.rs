@@ -25,6 +25,8 @@ pub struct Feed {
     pub bytes_max: u64,
     /// Whether the leader has to respond, after a quorum has confirmed it.
     pub needs_read_index: bool,
+    /// Whether a page may have events that retention has dropped, if the log still has them in memory.
+    pub shows_dropped: bool,
     /// Whether a follower reads on until a page [is the last](FeedPage::is_last), which only the leader knows.
     /// Otherwise a page that isn't full counts as the end. That saves a read on other replicas.
     pub confirms_end: bool,
@@ -79,6 +81,7 @@ impl Feed {
             count_max: 100,
             bytes_max: u64::MAX,
             needs_read_index: false,
+            shows_dropped: false,
             confirms_end: true,
             read_delay: Duration::from_millis(5),
             retry: Backoff::from_millis(50, 5_000),
@@ -129,10 +132,20 @@ impl Feed {
     }
 
     pub(crate) fn query(&self, partition: PartitionId, after: FeedPosition) -> FeedQuery {
-        let Self { count_max, bytes_max, needs_read_index, .. } = *self;
+        let Self { count_max, bytes_max, needs_read_index, shows_dropped, .. } = *self;
         assert!(count_max > 0, "pages without events would never advance");
         let types = self.types.clone();
-        FeedQuery { partition, after, types, count_max, bytes_max, wait_ms: 0, needs_read_index }
+        FeedQuery {
+            partition,
+            after,
+            types,
+            count_max,
+            bytes_max,
+            wait_ms: 0,
+            needs_read_index,
+            needs_drops: false,
+            shows_dropped,
+        }
     }
 
     pub(crate) async fn read(&self, query: FeedQuery) -> Result<FeedPage, FeedError> {

@@ -16,9 +16,9 @@ use crate::{
 };
 
 /// How long a partition may have no events until it is asked again.
-const WAIT_MS: u64 = 10_000;
+pub(crate) const WAIT_MS: u64 = 10_000;
 /// The least time between two long polls that find nothing. A node that is stopping answers them at once.
-const IDLE_INTERVAL_MIN: Duration = Duration::from_millis(10);
+pub(crate) const IDLE_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// Returns the pages of each partition in order. A partition that can't be read doesn't delay the others.
 ///
@@ -49,7 +49,7 @@ impl Feed {
     /// If the cursor names a partition that the cluster doesn't have.
     pub fn follow(&self, cursor: Cursor) -> Result<Follower, CursorError> {
         let known = self.source.partitions();
-        if let Some(unknown) = cursor.0.keys().find(|id| known.binary_search(id).is_err()) {
+        if let Some(unknown) = cursor.positions.keys().find(|id| known.binary_search(id).is_err()) {
             return Err(CursorError::UnknownPartition(*unknown));
         }
         let (sender, reads) = mpsc::channel(1);
@@ -81,7 +81,7 @@ impl Follower {
         // The readers end only if the runtime is shutting down.
         let Some(read) = self.reads.recv().await else { return std::future::pending().await };
         read.inspect(|read| {
-            let before = self.cursor.0.insert(read.partition, read.page.position);
+            let before = self.cursor.positions.insert(read.partition, read.page.position);
             assert!(before.is_some(), "only the partitions of the cursor are read");
         })
     }
@@ -110,7 +110,7 @@ async fn read_partition(
         let started = Instant::now();
         let (read, delay) = match feed.read(query).await {
             Ok(page) => {
-                let is_known = wait_ms > 0 && page.events.is_empty() && page.position == after;
+                let is_known = wait_ms > 0 && !page.has_news() && page.position == after;
                 let is_full = page.events.len() as u64 >= feed.count_max;
                 let is_end = if feed.confirms_end { page.is_last } else { !is_full };
                 large_pages = feed.large_pages.clone().filter(|_| is_full && !page.is_last);

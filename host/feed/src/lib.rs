@@ -1,5 +1,5 @@
 //! Follows the events of all partitions from a cursor: [`Feed::follow`] waits for new events, retries, and reports
-//! positions that were lost with a quorum.
+//! positions that were lost with a quorum. [`Feed::merged_page`] reads a single page, and reports gaps.
 //!
 //! This is a whole reader. It continues where it has stopped, on any node:
 //!
@@ -23,9 +23,15 @@
 mod cursor;
 mod feed;
 mod follower;
+mod known_drops;
+mod long_polls;
+mod merged;
 mod source;
 
 pub use cursor::{Cursor, CursorError, EventId};
 pub use feed::{Feed, FeedError, LargePages, PositionLost};
 pub use follower::{FollowedPage, Follower};
+pub use known_drops::KnownDrops;
+pub use long_polls::LongPolls;
+pub use merged::{MergedPage, MergedPageError};
 pub use source::FeedSource;

@@ -59,6 +59,7 @@ impl FeedSource for Source {
                 events,
                 position,
                 is_last,
+                ..FeedPage::default()
             }))
         })
     }
