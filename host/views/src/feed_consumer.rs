@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use stead_api::FeedPage;
-use stead_feed::{Feed, FollowedPage, PositionLost};
+use stead_feed::{Feed, FollowedPage, KnownDrops, PositionLost};
 use stead_model::{Backoff, PartitionId};
 use tokio::{
     sync::watch,
@@ -27,6 +27,9 @@ const RETRY: Backoff = Backoff::from_millis(50, 5_000);
 const VERSION_WAIT: Duration = Duration::from_secs(30);
 const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The problem of a copy that [has a gap](Progress::has_gap).
+const GAP: &str = "retention has dropped events before this view read them; raise `events-behind-snapshot` of their type";
+
 /// The state of a copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Progress {
@@ -40,6 +43,8 @@ pub struct Progress {
     pub failed_entities: u64,
     /// Why there is no progress, or an event that could not be applied.
     pub problem: Option<String>,
+    /// Whether retention has dropped events before this copy read them, since the copy was opened.
+    pub has_gap: bool,
 }
 
 /// Reads the events of some types.
@@ -61,6 +66,7 @@ impl FeedConsumer {
         let partitions = self.feed.source.partitions();
         let cursor = partitions.iter().map(|id| (*id, database.get().position(*id))).collect();
         let mut follower = self.feed.follow(cursor).expect("the partitions are those of the feed");
+        let mut known_drops = KnownDrops::of_positions(follower.cursor().positions());
         report(&database.get(), progress, None);
         self.announce(&database.get(), &partitions);
         let mut behind: BTreeSet<PartitionId> = partitions.into_iter().collect();
@@ -79,6 +85,9 @@ impl FeedConsumer {
                         );
                     }
                 };
+                if known_drops.pass(partition, &page) {
+                    report_gap(progress, partition);
+                }
                 if page.is_last {
                     behind.remove(&partition);
                 }
@@ -195,7 +204,16 @@ fn report(database: &ViewDatabase, progress: &watch::Sender<Progress>, error: Op
     progress.send_if_modified(|progress| {
         progress.events = database.events();
         progress.failed_entities = database.failures().len() as u64;
-        progress.problem = error.or_else(failure);
+        progress.problem = error.or_else(failure).or_else(|| progress.has_gap.then(|| GAP.into()));
+        false
+    });
+}
+
+fn report_gap(progress: &watch::Sender<Progress>, partition: PartitionId) {
+    progress.send_if_modified(|progress| {
+        if !std::mem::replace(&mut progress.has_gap, true) {
+            tracing::warn!(%partition, "{GAP}");
+        }
         false
     });
 }

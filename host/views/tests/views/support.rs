@@ -132,7 +132,7 @@ impl FeedSource for Feeds {
             let events: Vec<FeedEvent> = events[read..].iter().take(count_max).cloned().collect();
             let position = events.last().map_or(query.after, |event| event.position);
             let is_last = read + events.len() == partitions[partition].len();
-            Ok(Some(FeedPage { events, position, is_last }))
+            Ok(Some(FeedPage { events, position, is_last, ..FeedPage::default() }))
         })
     }
 }
