@@ -2,6 +2,7 @@
 //!
 //! `STEAD_CLUSTER_ROUNDS` sets the number of faults and of rolling restarts for soaks.
 
+mod batches;
 mod bootstrap;
 mod collections;
 mod consumer_groups;
@@ -9,6 +10,7 @@ mod disk_full;
 mod drain;
 mod duplicate_node;
 mod faults;
+mod feed_pages;
 mod formation;
 mod handover;
 mod local_cluster;

@@ -411,11 +411,11 @@ impl Follower {
 }
 
 /// Signs the tokens of callers.
-struct Issuer(Ed25519KeyPair);
+pub struct Issuer(Ed25519KeyPair);
 
 impl Issuer {
     /// Writes the public key to a file.
-    fn new(jwks: &Path) -> Self {
+    pub fn new(jwks: &Path) -> Self {
         let pair = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).expect("a key");
         let x = BASE64_URL_SAFE_NO_PAD.encode(pair.public_key().as_ref());
         let key = json!({"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": x});
@@ -424,7 +424,7 @@ impl Issuer {
     }
 
     /// The value of the header `Authorization`.
-    fn bearer(&self, subject: &str, scope: &str) -> String {
+    pub fn bearer(&self, subject: &str, scope: &str) -> String {
         let expiry = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs() + 3_600;
         let claims =
             json!({"iss": "id", "aud": "shop", "sub": subject, "scope": scope, "exp": expiry});

@@ -1,5 +1,6 @@
 //! One node.
 
+pub mod batches;
 mod callers;
 mod collection_entities;
 mod collections;
@@ -16,11 +17,14 @@ mod entity_lifecycle;
 mod event_readers;
 mod event_retention;
 mod event_stream;
+mod export;
 mod faulty_guest;
+pub mod feed_pages;
 pub mod fixture;
 mod guides;
 mod http_api;
 mod http_requests;
+mod import;
 pub mod languages;
 mod new_project;
 mod ports;

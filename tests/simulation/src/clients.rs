@@ -418,6 +418,7 @@ impl Clients {
             Err(
                 error @ (CallError::UnknownOperation { .. }
                 | CallError::KeyReused(_)
+                | CallError::TooManyProducers(_)
                 | CallError::CircuitOpen { .. }
                 | CallError::EngineCrashed
                 | CallError::ReplayFailed { .. }),

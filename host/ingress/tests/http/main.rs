@@ -8,6 +8,7 @@
 
 mod admin;
 mod arguments;
+mod batches;
 mod bodies;
 mod browsers;
 mod collections;
@@ -27,6 +28,7 @@ mod malformed_requests;
 mod mcp;
 mod open_files;
 mod openapi;
+mod producers;
 mod public_events;
 mod request_heads;
 mod shutdown;

@@ -10,15 +10,16 @@ use serde::{Deserialize, Serialize};
 use stead_model::{
     Address, Cause, Effect, EffectId, Entry, EntryId, Event, EventMessage, FeedPosition, Item,
     Lifecycle, LogIndex, MessageId, MessageStream, OutcomeItem, PartitionCount, PartitionId,
-    RequestDigest, RequestId, Sender, SequenceNumber, SnapshotItem, SpanId, SubscriptionCursor,
-    Term, TimerId, TimestampMs, TraceContext, TraceId, TypeVersion,
+    ProducerSequence, ProducerState, RequestDigest, RequestId, Sender, SequenceNumber,
+    SnapshotItem, SpanId, SubscriptionCursor, Term, TimerId, TimestampMs, TraceContext, TraceId,
+    TypeVersion,
 };
 
 use super::{
     Bytes, Extension, Kind,
     cause::CauseRecord,
     identity,
-    ids::{AddressRecord, CursorRecord},
+    ids::{AddressRecord, CursorRecord, ProducerRecord},
     record::{self, Record},
     seal,
     segment::{GroupHeader, SegmentHeader, encode_header},
@@ -101,6 +102,7 @@ decoded_text! {
     (u64, u64) => (u64, u64),
     BlockedQueueRow => BlockedQueueRow,
     CursorRecord => CursorRecord,
+    (ProducerRecord, u64) => (ProducerRecord, u64),
     MembershipRow<'static> => MembershipRow<'a>,
     BlockChecksumsRow<'static> => BlockChecksumsRow<'a>
 }
@@ -476,6 +478,10 @@ fn store_rows_match_golden_files() {
         position: FeedPosition { entry: ENTRY, number: 300 },
     });
     check_row("row-subscription", Kind::Subscription, b"order/carts", &cursor);
+    let producer = ProducerState { sequence: ProducerSequence(1 << 40, 300), created_at: AT };
+    let producer = (ProducerRecord::from(producer), AT.get() + 1);
+    check_row("row-producer", Kind::Producer, b"kafka/orders", &producer);
+    check_row("row-drop", Kind::Drop, &[11; 24], &(7, 1 << 40));
     check_row("row-caller-reply", Kind::CallerReply, b"\0\0\0\0\0\0\0\x01key", &reply());
     let purge = PurgeRow { ordinal: 1_000, from: 1, through: 127 };
     check_row("row-purge", Kind::Purge, &[4; 8], &purge);

@@ -16,6 +16,7 @@ mod log_feed;
 mod messages;
 mod outcomes;
 mod parked_events;
+mod producers;
 mod store_transfer;
 mod timers;
 

@@ -12,8 +12,8 @@ use stead_journal::{
 };
 use stead_model::{
     Address, Cause, Entry, EntryId, Event, Item, Lifecycle, LogIndex, OutcomeItem, PartitionCount,
-    PartitionId, RequestDigest, RequestId, SequenceNumber, SnapshotItem, Term, TimestampMs,
-    TypeVersion,
+    PartitionId, ProducerName, ProducerSequence, ProducerState, RequestDigest, RequestId,
+    SequenceNumber, SnapshotItem, Term, TimestampMs, TypeVersion,
 };
 
 use crate::IgnoreProgress;
@@ -72,6 +72,9 @@ fn entry(term: u64, index: u64) -> Arc<Entry> {
             drop_events_through: None,
         }));
     }
+    let state =
+        ProducerState { sequence: ProducerSequence(term, index), created_at: TimestampMs(1) };
+    items.push(Item::Producer(ProducerName::stored(address(index).id.as_str()), Some(state)));
     if index == 1 {
         items = vec![Item::Membership(b"members".to_vec())];
     }
@@ -117,7 +120,8 @@ fn wait_applied(log: &PartitionLog, index: u64) {
 /// Everything that can be read from a store, as text.
 fn readable_state(log: &PartitionLog) -> Vec<String> {
     let reader = log.reader();
-    let mut readable_state = vec![format!("{:?}", log.membership())];
+    let mut readable_state =
+        vec![format!("{:?} {:?}", log.membership(), reader.producers(None, 9))];
     for nth in 0..3 {
         let record = reader.entity(&address(nth)).expect("the store can be read");
         readable_state.push(format!("{record:?}"));

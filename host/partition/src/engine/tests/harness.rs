@@ -4,8 +4,8 @@ use std::{collections::VecDeque, rc::Rc, sync::Arc};
 
 use bytes::Bytes;
 use stead_model::{
-    Address, Attempt, Command, Description, EntityRequest, Item, Manifest, Operation, Origin,
-    Query, RequestId, Term, TimestampMs, TypeVersion,
+    Address, Attempt, Command, Description, EntityRequest, FormatLevel, Item, Manifest, Operation,
+    Origin, Query, RequestId, Term, TimestampMs, TypeVersion,
 };
 
 use super::{
@@ -50,6 +50,7 @@ pub struct Harness {
     last_batch: BatchNumber,
     config: EngineConfig,
     deployments: Vec<Deployment<Code>>,
+    level: Option<FormatLevel>,
 }
 
 /// Replays take many turns, and only two run at the same time.
@@ -120,6 +121,7 @@ impl Harness {
             last_batch: BatchNumber(0),
             config,
             deployments: vec![],
+            level: None,
         };
         harness.deploy(deployment(1, Code::sound(), NEVER));
         harness
@@ -127,6 +129,13 @@ impl Harness {
 
     pub fn with_defaults() -> Self {
         Self::new(EngineConfig::default())
+    }
+
+    /// Sets the format level, which restarts keep.
+    pub fn at_level(mut self, level: FormatLevel) -> Self {
+        self.level = Some(level);
+        self.change(ServiceChange::Level(level));
+        self
     }
 
     pub fn deploy(&mut self, deployment: Deployment<Code>) {
@@ -245,6 +254,29 @@ impl Harness {
         caller
     }
 
+    /// Sends a run, and returns the caller of each command.
+    pub fn run(&mut self, commands: impl IntoIterator<Item = Command>) -> Vec<Caller> {
+        let commands = commands.into_iter().map(|command| {
+            self.last_caller = Caller(self.last_caller.0 + 1);
+            (command, self.last_caller)
+        });
+        let commands: VecDeque<_> = commands.collect();
+        let callers = commands.iter().map(|(_, caller)| *caller).collect();
+        self.input(Input::Run { commands, deadline: self.now.plus_ms(TIMEOUT_MS) });
+        callers
+    }
+
+    /// The responses to some callers in a few words, separated by `|`.
+    pub fn summary(&self, callers: &[Caller]) -> String {
+        let words = callers.iter().map(|caller| match self.response(*caller) {
+            None => "none".to_owned(),
+            Some(Response::Reply { .. }) => self.reply(*caller).trim().to_owned(),
+            Some(Response::Rejected(rejection)) => format!("rejected {}", rejection.message),
+            Some(other) => format!("{other:?}").chars().take_while(|c| c.is_alphabetic()).collect(),
+        });
+        words.collect::<Vec<_>>().join("|")
+    }
+
     pub fn status(&self, address: &Address) -> crate::ActivationStatus {
         self.engine.activation_status(address, &self.guests, self.now)
     }
@@ -292,6 +324,9 @@ impl Harness {
         self.log.clear();
         self.last_batch = BatchNumber(0);
         self.engine = Engine::new(self.config.clone(), Term(1));
+        if let Some(level) = self.level {
+            self.change(ServiceChange::Level(level));
+        }
         for deployment in self.deployments.clone() {
             self.change(ServiceChange::Deploy(deployment));
         }
