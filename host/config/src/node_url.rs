@@ -79,6 +79,14 @@ impl From<SocketAddr> for NodeUrl {
     }
 }
 
+impl std::str::FromStr for NodeUrl {
+    type Err = InvalidValue;
+
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
+        <Self as SettingValue>::parse(text)
+    }
+}
+
 impl fmt::Display for NodeUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}://{}{}", self.scheme(), self.authority, self.prefix)
