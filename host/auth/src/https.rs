@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use hyper_rustls::{ConfigBuilderExt as _, HttpsConnector, HttpsConnectorBuilder};
 use rustls::{
-    ClientConfig, RootCertStore,
+    ClientConfig, ConfigBuilder, RootCertStore,
+    client::WantsClientCert,
     crypto::{CryptoProvider, ring},
 };
 
@@ -16,23 +17,30 @@ pub fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// Adds TLS to a connector. It trusts the system's certificates, or Mozilla's if there are none.
-///
-/// Reading the certificates blocks for some milliseconds. A client that has only `http` URLs avoids that by
-/// `needs_tls = false`.
-pub(crate) fn https_connector<C>(connector: C, needs_tls: bool) -> HttpsConnector<C> {
+/// Starts the settings of a TLS client. Without `roots`, it trusts the system's certificates, or Mozilla's if there are
+/// none.
+#[must_use]
+pub fn tls_client(roots: Option<RootCertStore>) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     let builder = || {
         ClientConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports them")
     };
-    let tls = match needs_tls {
-        true => builder().with_native_roots().unwrap_or_else(|error| {
-            tracing::info!(%error, "HTTP requests use Mozilla's certificates");
+    match roots {
+        Some(roots) => builder().with_root_certificates(roots),
+        None => builder().with_native_roots().unwrap_or_else(|error| {
+            tracing::info!(%error, "TLS clients use Mozilla's certificates");
             builder().with_webpki_roots()
         }),
-        false => builder().with_root_certificates(RootCertStore::empty()),
-    };
+    }
+}
+
+/// Adds TLS to a connector. It trusts the system's certificates, or Mozilla's if there are none.
+///
+/// Reading the certificates blocks for some milliseconds. A client that has only `http` URLs avoids that by
+/// `needs_tls = false`.
+pub(crate) fn https_connector<C>(connector: C, needs_tls: bool) -> HttpsConnector<C> {
+    let tls = tls_client((!needs_tls).then(RootCertStore::empty));
     HttpsConnectorBuilder::new()
         .with_tls_config(tls.with_no_client_auth())
         .https_or_http()

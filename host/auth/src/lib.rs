@@ -17,7 +17,7 @@ mod secret;
 pub use caller_tokens::{CallerTokens, VerifiedCaller};
 pub use cipher::Cipher;
 pub use http_client::{AddressCheck, ForbiddenAddress, HttpClient, HttpClientOptions, Proxies};
-pub use https::crypto_provider;
+pub use https::{crypto_provider, tls_client};
 pub use jwt::TokenError;
 pub use operator_token::{OperatorToken, Role};
 pub use secret::{InvalidSecret, KeyPurpose, Secret};

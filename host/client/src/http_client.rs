@@ -188,6 +188,15 @@ impl Client {
         }
     }
 
+    /// Applies the timeout to a read from a stream of lines.
+    pub(crate) async fn within_timeout<T>(
+        &self,
+        read: impl Future<Output = Result<T, CliError>>,
+    ) -> Result<T, CliError> {
+        let result = tokio::time::timeout(self.timeout, read).await;
+        result.unwrap_or_else(|_| Err(self.timeout_error(ExitCode::OutcomeUnknown)))
+    }
+
     /// Sends a request. Returns a successful response with its body unread.
     async fn start(
         &self,

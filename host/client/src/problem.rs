@@ -63,6 +63,21 @@ impl Problem {
             .unwrap_or_default()
     }
 
+    /// The code that programs match on. A rejection has the entity's own.
+    pub fn code(&self) -> &str {
+        self.text_member("code").unwrap_or_else(|| self.kind())
+    }
+
+    /// The explanation for people. It may have control characters.
+    pub fn detail(&self) -> &str {
+        self.text_member("detail").unwrap_or(&self.text)
+    }
+
+    /// Whether the entity has rejected the request.
+    pub fn is_rejection(&self) -> bool {
+        self.kind() == "rejected"
+    }
+
     /// Whether a retry with the same idempotency key can succeed.
     pub fn is_retriable(&self) -> bool {
         matches!(self.exit_code(), ExitCode::Unavailable | ExitCode::OutcomeUnknown)
@@ -84,7 +99,7 @@ impl Problem {
     /// Converts to the error of a command. `action` describes the request.
     pub fn into_error(self, action: &str) -> CliError {
         let exit_code = self.exit_code();
-        let detail = self.text_member("detail").unwrap_or(&self.text);
+        let detail = self.detail();
         let message = if exit_code == ExitCode::Rejected {
             format!("rejected ({}): {detail}", self.text_member("code").unwrap_or("rejected"))
         } else if detail.is_empty() {

@@ -61,9 +61,17 @@ pub async fn send_with_retries(
     }
 }
 
+/// Whether an idempotent request that failed with this error can succeed later.
+pub fn is_temporary(error: &CliError) -> bool {
+    matches!(
+        error.exit_code,
+        ExitCode::Unreachable | ExitCode::Unavailable | ExitCode::OutcomeUnknown
+    )
+}
+
 /// The delay before the next attempt: half to all of the exponential delay, so that many
 /// callers don't retry at once, and at least `retry_after`. `random` is between 0 and 1.
-fn retry_delay(attempt: u32, retry_after: Option<Duration>, random: f64) -> Duration {
+pub(crate) fn retry_delay(attempt: u32, retry_after: Option<Duration>, random: f64) -> Duration {
     let delay = BACKOFF.delay(attempt).mul_f64(0.5 + random.clamp(0.0, 1.0) / 2.0);
     let delay = Duration::from_millis(duration::as_ms(delay));
     delay.max(retry_after.unwrap_or_default()).min(RETRY_DELAY_MAX)
