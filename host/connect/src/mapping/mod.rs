@@ -1,0 +1,8 @@
+//! The tables `[to.stead]` and `[from.stead]`: what becomes of a source's records, and which events a sink gets.
+
+mod events;
+mod message;
+mod records;
+
+pub use events::{EventMapping, OnGap};
+pub use records::{OnFailure, OnRejection, RecordMapping};

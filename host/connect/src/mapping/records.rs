@@ -1,0 +1,247 @@
+//! The table `[to.stead]`: makes a record a command or a publication.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use stead_client::{Batch, Line, LineBody, LineIdentity, LineTarget};
+use stead_model::{EntityId, EntityType, RequestId};
+
+use super::message::{Message, RecordAttribute};
+use crate::{
+    dead_letters::digest,
+    fields::Fields,
+    format::{Format, Unusable},
+    source::{Identity, Record},
+    template::{Template, verbatim},
+};
+
+type RecordTemplate = Template<RecordAttribute>;
+
+/// What becomes of a record that an entity rejects.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnRejection {
+    #[default]
+    DeadLetter,
+    Skip,
+}
+
+/// What becomes of a record at which an entity's code fails.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnFailure {
+    #[default]
+    Retry,
+    DeadLetter,
+}
+
+/// A valid table `[to.stead]`.
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "Table")]
+pub struct RecordMapping {
+    /// See [`OnRejection`].
+    pub on_rejection: OnRejection,
+    /// See [`OnFailure`].
+    pub on_failure: OnFailure,
+    receiver: Receiver,
+    idempotency_key: Option<RecordTemplate>,
+    fields: Option<Fields<RecordAttribute>>,
+}
+
+#[derive(Debug)]
+enum Receiver {
+    Entity {
+        entity_type: EntityType,
+        id: RecordTemplate,
+        command: RecordTemplate,
+        commands: Commands,
+    },
+    Topic {
+        topic: EntityType,
+        key: Option<RecordTemplate>,
+    },
+}
+
+/// The command for a value of the template `command`. `None` skips the record.
+type Commands = BTreeMap<String, Option<String>>;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct Table {
+    #[serde(rename = "type")]
+    entity_type: Option<EntityType>,
+    id: Option<RecordTemplate>,
+    command: Option<RecordTemplate>,
+    commands: Option<BTreeMap<String, toml::Value>>,
+    topic: Option<EntityType>,
+    key: Option<RecordTemplate>,
+    idempotency_key: Option<RecordTemplate>,
+    fields: Option<Fields<RecordAttribute>>,
+    #[serde(default)]
+    on_rejection: OnRejection,
+    #[serde(default)]
+    on_failure: OnFailure,
+}
+
+impl TryFrom<Table> for RecordMapping {
+    type Error = &'static str;
+
+    fn try_from(table: Table) -> Result<Self, &'static str> {
+        let template = |text: &str| text.parse::<RecordTemplate>().expect("a valid template");
+        let receiver = match (table.entity_type, table.topic) {
+            (Some(_), None) if table.key.is_some() => {
+                return Err("`key` is for a topic; a type has `id`");
+            }
+            (Some(entity_type), None) => Receiver::Entity {
+                entity_type,
+                id: table.id.unwrap_or_else(|| template("{@key}")),
+                command: (table.command)
+                    .or_else(|| table.commands.as_ref().map(|_| template("{@operation}")))
+                    .ok_or("a `type` needs a `command`")?,
+                commands: table
+                    .commands
+                    .into_iter()
+                    .flatten()
+                    .map(command)
+                    .collect::<Result<_, _>>()?,
+            },
+            (None, Some(topic))
+                if table.id.is_none() && table.command.is_none() && table.commands.is_none() =>
+            {
+                Receiver::Topic { topic, key: table.key }
+            }
+            (None, Some(_)) => {
+                return Err("`id`, `command` and `commands` are for a type; a topic has `key`");
+            }
+            _ => return Err("[to.stead] needs either `type` or `topic`"),
+        };
+        let Table { idempotency_key, fields, on_rejection, on_failure, .. } = table;
+        if idempotency_key.as_ref().is_some_and(|key| key.as_literal().is_some()) {
+            return Err("`idempotency-key` must differ between records, as in \"{id}\"");
+        }
+        Ok(Self { on_rejection, on_failure, receiver, idempotency_key, fields })
+    }
+}
+
+fn command((value, name): (String, toml::Value)) -> Result<(String, Option<String>), &'static str> {
+    match name {
+        toml::Value::String(name) => Ok((value, Some(name))),
+        toml::Value::Boolean(false) => Ok((value, None)),
+        _ => Err("each value of `commands` is the name of a command, or false"),
+    }
+}
+
+impl RecordMapping {
+    /// Whether a placeholder needs the data.
+    pub fn has_fields(&self) -> bool {
+        let templates = match &self.receiver {
+            Receiver::Entity { id, command, .. } => [Some(id), Some(command)],
+            Receiver::Topic { key, .. } => [key.as_ref(), None],
+        };
+        templates.into_iter().flatten().chain(&self.idempotency_key).any(Template::has_fields)
+            || self.fields.as_ref().is_some_and(Fields::has_fields)
+    }
+
+    /// The targets that the file names, with any id. If only records name commands, the command is empty.
+    pub fn targets(&self) -> Vec<LineTarget<'_>> {
+        match &self.receiver {
+            Receiver::Topic { topic, .. } => {
+                vec![LineTarget::Topic { topic: topic.as_str(), key: None }]
+            }
+            Receiver::Entity { entity_type, command, commands, .. } => {
+                let mut names: Vec<&str> =
+                    commands.values().flatten().map(String::as_str).collect();
+                names.extend(command.as_literal().filter(|name| !commands.contains_key(*name)));
+                names.sort_unstable();
+                names.dedup();
+                names.extend(names.is_empty().then_some(""));
+                let entity_type = entity_type.as_str();
+                names
+                    .into_iter()
+                    .map(|command| LineTarget::Entity { entity_type, id: "any", command })
+                    .collect()
+            }
+        }
+    }
+
+    /// Whether a record can name a command that the file doesn't name.
+    pub fn has_variable_command(&self) -> bool {
+        matches!(&self.receiver, Receiver::Entity { command, .. } if command.as_literal().is_none())
+    }
+
+    /// Adds the line of a record. Returns false if `commands` skips the record.
+    pub fn push(
+        &self,
+        record: &Record,
+        format: Format,
+        topic_separator: char,
+        batch: &mut Batch,
+    ) -> Result<bool, Unusable> {
+        let message = Message::decode(record, format, topic_separator)?;
+        let render =
+            |template: &RecordTemplate| template.render(&message, message.document(), verbatim);
+        let (id_text, command_text, key_text);
+        let target = match &self.receiver {
+            Receiver::Entity { entity_type, id, command, commands } => {
+                command_text = render(command)?;
+                let command = match commands.get(&command_text) {
+                    Some(Some(renamed)) => renamed,
+                    Some(None) => return Ok(false),
+                    None => &command_text,
+                };
+                id_text = render(id)?;
+                LineTarget::Entity {
+                    entity_type: entity_type.as_str(),
+                    id: valid_id(&id_text)?,
+                    command,
+                }
+            }
+            Receiver::Topic { topic, key } => {
+                key_text = key.as_ref().map(render).transpose()?;
+                let key = match &key_text {
+                    Some(key) => Some(key.as_str()),
+                    None => message.key()?.filter(|key| !key.is_empty()),
+                };
+                LineTarget::Topic { topic: topic.as_str(), key: key.map(valid_id).transpose()? }
+            }
+        };
+        let key = self.idempotency_key.as_ref().map(|key| valid_key(render(key)?)).transpose()?;
+        let identity = match (&key, &record.identity) {
+            (Some(key), _) => LineIdentity::Key(key),
+            (None, Identity::Sequence(producer, sequence)) => {
+                LineIdentity::Sequence(producer, *sequence)
+            }
+            (None, Identity::None) => LineIdentity::None,
+        };
+        let mapped =
+            self.fields.as_ref().map(|fields| mapped_body(fields, &message)).transpose()?;
+        let body = mapped.as_deref().map_or_else(|| message.body(), LineBody::Json);
+        batch.push(&Line { target, body, identity });
+        Ok(true)
+    }
+}
+
+fn mapped_body(
+    fields: &Fields<RecordAttribute>,
+    message: &Message<'_>,
+) -> Result<String, Unusable> {
+    // All fields would count as missing.
+    if matches!(message.body(), LineBody::Bytes(_)) && fields.has_fields() {
+        return Err(Unusable("the data is not JSON".into()));
+    }
+    fields.render(message, message.document())
+}
+
+/// The ingress would refuse the line too, but also the lines after it.
+fn valid_id(id: &str) -> Result<&str, Unusable> {
+    EntityId::new(id).map(|_| id).map_err(|error| Unusable(format!("invalid id or key: {error}")))
+}
+
+/// A text that is too long for a key, or has other than visible ASCII characters, is replaced by its digest.
+fn valid_key(text: String) -> Result<String, Unusable> {
+    match RequestId::parse(&text) {
+        Ok(_) => Ok(text),
+        Err(_) if text.is_empty() => Err(Unusable("the idempotency key is empty".into())),
+        Err(_) => Ok(digest(&text)),
+    }
+}
