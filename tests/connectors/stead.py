@@ -79,7 +79,8 @@ class Stead:
                 node.start()
             for node in self.nodes:
                 node.wait_ready()
-            wait_until("the format level allows producers", lambda: self.status()["format-level"] >= FORMAT_LEVEL)
+            if len(self.nodes) > 1:
+                wait_until("the format level allows producers", lambda: self.status()["format-level"] >= FORMAT_LEVEL)
         except BaseException:
             self.__exit__()
             raise
