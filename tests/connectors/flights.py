@@ -120,8 +120,9 @@ def import_with_interruption(stead: Stead, count: int) -> str:
         before = stead.count(IMPORTED)
     require(0 < before < count, f"the import was killed after {before} of {count} rows")
     report = json.loads(stead.cli(*arguments))
-    require(report["rows"] == count and report["already-imported"] >= before, f"the second import reports {report}")
-    return f"import: killed after {before:,} rows; the second run added {report['imported']:,}"
+    skipped, added = report["already-imported"], report["imported"]
+    require(before <= skipped and added > 0 and skipped + added == count, f"the second import reports {report}")
+    return f"import: killed under way; the second run found {skipped:,} rows imported, and added {added:,}"
 
 
 @contextlib.contextmanager
