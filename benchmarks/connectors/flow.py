@@ -18,7 +18,7 @@ WARM_UP_RECORDS = 100
 SEND_RECORDS_MAX = 10_000
 # Polling takes processor time from the connector, so only the lag is polled often.
 RATE_POLL_S, LAG_POLL_S = 0.1, 0.01
-TICK_S = 0.05
+TICK_S, TICK_MAX_S = 0.05, 0.5
 
 
 @dataclass(frozen=True)
@@ -96,8 +96,8 @@ class Flow:
             try:
                 while (elapsed := time.monotonic() - start) < seconds:
                     due = round(per_second * (elapsed + TICK_S)) - (self.sent - first)
-                    # A sender that is too slow lowers the rate, which is reported, and doesn't enlarge its ticks.
-                    self.send(max(min(due, round(2 * per_second * TICK_S)), 1))
+                    # A slow sender has longer ticks. If the longest don't suffice, the reported rate is lower.
+                    self.send(max(min(due, round(per_second * TICK_MAX_S)), 1))
                     ticks.append((self.sent, start + elapsed))
                     time.sleep(max(start + (self.sent - first) / per_second - time.monotonic(), 0))
                 return (self.sent - first) / (time.monotonic() - start)
