@@ -153,11 +153,12 @@ async fn described_routes_respond_as_described() {
         "malformed-body",
         "malformed-id",
         "refused",
+        "unknown-producer",
         "unknown-subscription",
         "unknown-trace",
         "unknown-view",
     ];
-    assert_eq!((failed.len(), codes), (12, expected.into()));
+    assert_eq!((failed.len(), codes), (13, expected.into()));
 }
 
 #[tokio::test]

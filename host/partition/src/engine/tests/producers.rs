@@ -172,9 +172,11 @@ fn records_of_two_senders_count_once_despite_faults() {
     }
 }
 
+/// An assertion of the engine may find a bug before the records are compared.
 #[test]
-fn planted_bugs_lose_records() {
+fn planted_bugs_are_found() {
     for bug in [PlantedBug::RunsOvertake, PlantedBug::ProducersSurviveFailedAppends] {
-        assert!((0..200).any(|seed| !records_count_once(seed, Some(bug))), "{bug:?}");
+        let passes = |seed| std::panic::catch_unwind(|| records_count_once(seed, Some(bug)));
+        assert!((0..200).any(|seed| !passes(seed).unwrap_or(false)), "{bug:?}");
     }
 }
