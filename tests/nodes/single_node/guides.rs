@@ -153,6 +153,10 @@ fn check_source(guide: &Path, directory: &Path, (language, code): Block<'_>) {
             std::fs::write(directory.join("settings.toml"), code).expect("a file");
             succeed(&mut shell(directory, "stead config --config settings.toml"));
         }
+        // A test of `stead-connect` loads the whole files among these.
+        (_, "toml") if guide.to_string_lossy().contains("/connectors") => {
+            drop(toml::from_str::<toml::Table>(code).expect(code));
+        }
         (_, "toml") => drop(toml::from_str::<stead_model::Manifest>(code).expect(code)),
         (_, "json") => drop(serde_json::from_str::<serde_json::Value>(code).expect(code)),
         _ => {
