@@ -53,6 +53,19 @@ struct Space {
     bytes: u64,
 }
 
+/// What a partition has returned in a round.
+struct PartitionPage {
+    partition: PartitionId,
+    page: FeedPage,
+    bytes: u64,
+}
+
+impl PartitionPage {
+    fn oldest(&self) -> Option<TimestampMs> {
+        self.page.events.first().map(|first| first.event.recorded_at)
+    }
+}
+
 impl Feed {
     /// Reads the events after a cursor, within the feed's limits, without waiting for new ones.
     ///
@@ -70,7 +83,7 @@ impl Feed {
                 // The reader gets what was read, and the error with its next page.
                 Err(_) => break,
             };
-            for (partition, page) in pages {
+            for PartitionPage { partition, page, .. } in pages {
                 merged.add(partition, page, &mut space);
             }
             if merged.unfinished.is_empty() || space.count == 0 {
@@ -99,7 +112,7 @@ impl Feed {
         &self,
         merged: &mut MergedPage,
         space: Space,
-    ) -> Result<Vec<(PartitionId, FeedPage)>, MergedPageError> {
+    ) -> Result<Vec<PartitionPage>, MergedPageError> {
         let sharers = merged.unfinished.len().max(1) as u64;
         let (count_max, bytes_max) = (space.count.div_ceil(sharers), space.bytes.div_ceil(sharers));
         let query = |id: &PartitionId| FeedQuery {
@@ -116,7 +129,11 @@ impl Feed {
                 Ok(page) if merged.cursor.known_drops.is_gap(partition, &page) => {
                     return Err(MergedPageError::Gap(partition));
                 }
-                Ok(page) => pages.push((partition, page)),
+                Ok(page) => {
+                    let bytes = page.events.iter().map(size).sum();
+                    pages.push(PartitionPage { partition, page, bytes });
+                    merged.keep_oldest(&mut pages, space.bytes);
+                }
                 Err(FeedError::Lost(lost)) => return Err(MergedPageError::Lost(lost)),
                 Err(FeedError::Unavailable(error)) => {
                     merged.unfinished.remove(&partition);
@@ -129,7 +146,6 @@ impl Feed {
         {
             return Err(MergedPageError::Unavailable(error.clone()));
         }
-        pages.sort_by_key(|(id, page)| (page.events.first().map(|one| one.event.recorded_at), *id));
         Ok(pages)
     }
 
@@ -149,6 +165,22 @@ impl MergedPage {
     #[must_use]
     pub fn is_caught_up(&self) -> bool {
         self.unfinished.is_empty() && self.unavailable.is_empty()
+    }
+
+    /// Sorts pages by their oldest events, and discards the pages that begin beyond the space.
+    ///
+    /// Each partition returns at least one event. With large events, all pages together would take many times the space.
+    fn keep_oldest(&mut self, pages: &mut Vec<PartitionPage>, bytes_max: u64) {
+        pages.sort_by_key(|page| (page.oldest(), page.partition));
+        let mut bytes_before = 0;
+        pages.retain(|page| {
+            let is_kept = bytes_before <= bytes_max;
+            if !is_kept {
+                self.unfinished.insert(page.partition, page.oldest());
+            }
+            bytes_before += page.bytes;
+            is_kept
+        });
     }
 
     /// Adds as much of a partition's page as fits. The first event always fits.
