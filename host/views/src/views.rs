@@ -133,7 +133,7 @@ impl Views {
         Self {
             directory,
             latest_events: LatestEvents::default(),
-            feed: Feed { large_pages, ..Feed::new(source) },
+            feed: Feed { large_pages, shows_dropped: true, ..Feed::new(source) },
             other_nodes: None,
             exports: Arc::default(),
             copies: Mutex::default(),

@@ -293,6 +293,23 @@ async fn failed_event_leaves_no_rows() {
     node.wait_for("select sum(amount) as a from amounts", r#"[{"a":3}]"#).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_drop_after_the_start_is_a_problem() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let feeds = Feeds::new();
+    feeds.has_drops.store(true, Ordering::Relaxed);
+    pay(&feeds, 1, 5);
+    let node = Node::start(directory.path(), &feeds, 1, SUMS);
+    assert_eq!(node.wait_for_status(|status| status.events == 1).await.problem, None);
+    pay(&feeds, 1, 5);
+    node.wait_for_status(|status| status.events == 2).await;
+    // The view goes on, and later events don't clear the problem.
+    feeds.has_drops.store(false, Ordering::Relaxed);
+    pay(&feeds, 1, 5);
+    let problem = node.wait_for_status(|status| status.events == 3).await.problem;
+    assert!(problem.expect("a problem").contains("retention has dropped events"));
+}
+
 /// The events before the failed one count, and so do those of all other entities.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn entity_is_ignored_from_its_failed_event_on() {

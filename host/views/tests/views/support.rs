@@ -40,6 +40,8 @@ pub struct Feeds {
     pub has_large_pages: AtomicBool,
     /// Whether no partition has a leader.
     pub is_unavailable: AtomicBool,
+    /// Whether retention has dropped an event in each page that has events.
+    pub has_drops: AtomicBool,
     /// The names of the events of all types. Without them, no event has an alias.
     pub event_names: Mutex<Option<EventNames>>,
 }
@@ -132,7 +134,9 @@ impl FeedSource for Feeds {
             let events: Vec<FeedEvent> = events[read..].iter().take(count_max).cloned().collect();
             let position = events.last().map_or(query.after, |event| event.position);
             let is_last = read + events.len() == partitions[partition].len();
-            Ok(Some(FeedPage { events, position, is_last, ..FeedPage::default() }))
+            let has_drop = !events.is_empty() && self.has_drops.load(Ordering::Relaxed);
+            let last_drop = if has_drop { position.entry } else { EntryId::default() };
+            Ok(Some(FeedPage { events, position, is_last, last_drop }))
         })
     }
 }
