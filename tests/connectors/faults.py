@@ -74,21 +74,23 @@ class Scenario:
         return f"{counts}; {self.caught} of them with records caught in flight"
 
     def inject_in_flight(self, name: str, fault: Fault) -> None:
-        """Stead has stored records, and the source has no response. A sink has got records, and its server is frozen.
+        """Stead has stored records, and the source gets no response. A sink has got records, and its server is frozen.
 
         A sink without a server can be quicker than the fault, which is then repeated.
         """
         for _ in range(ATTEMPTS_MAX):
             first = self.catch()
             # The request of a frozen source arrives only after its successor has sent the same records.
-            if fault != self.freeze_connectors:
-                for flow in self.sources:
-                    self.store_without_response(flow)
+            unanswered = [] if fault == self.freeze_connectors else self.sources
+            for flow in unanswered:
+                self.store_without_response(flow)
             if self.sinks:
                 self.driver.freeze()
                 self.release_to_sinks(first)
                 time.sleep(SINK_WRITE_S if self.driver.server else 0)
             heal = fault()
+            for flow in unanswered:
+                flow.instance.proxy.cut()
             was_in_flight = self.driver.server or all(flow.missing() for flow in self.sinks)
             self.driver.thaw()
             self.recover(name, heal)

@@ -77,9 +77,10 @@ class Pipeline:
         return self.stead.count(self.stream) if self.is_source else self.driver.count(self.stream)
 
     def missing(self) -> int:
-        count = self.count()
-        if self.guarantee is Guarantee.AT_LEAST_ONCE and (self.is_source or count >= len(self.sent)):
-            count = len({record["serial"] for record in self.arrived()})
+        """Repetitions don't count. Reading a sink's records is costly, so that waits until all may be there."""
+        count = 0 if self.is_source else self.count()
+        if self.is_source or (self.guarantee is Guarantee.AT_LEAST_ONCE and count >= len(self.sent)):
+            count = len({record.get("serial") for record in self.arrived()})
         return max(len(self.sent) - count, 0)
 
     def wait_delivered(self) -> None:

@@ -74,6 +74,7 @@ class Proxy:
     def __init__(self, node_ports: list[int]) -> None:
         self.node_ports, self.port = node_ports, free_port()
         self.requests, self.responses = Valve(), Valve()
+        self.clients: set[socket.socket] = set()
         self.listener = socket.create_server(("127.0.0.1", self.port))
 
     def __enter__(self) -> Self:
@@ -88,6 +89,12 @@ class Proxy:
     def open(self) -> None:
         self.requests.open()
         self.responses.open()
+
+    def cut(self) -> None:
+        """Ends all connections. The responses that wait are lost."""
+        for client in self.clients.copy():
+            with contextlib.suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)
 
     def accept(self) -> None:
         with contextlib.suppress(OSError):
@@ -107,6 +114,8 @@ class Proxy:
         for end in (client, node):
             end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         requests = threading.Thread(target=self.requests.pump, args=(client, node, port), daemon=True)
+        self.clients.add(client)
         requests.start()
         self.responses.pump(node, client, port)
         requests.join()
+        self.clients.remove(client)
