@@ -218,14 +218,13 @@ impl Batch {
 
 /// Asks whether the ingress knows a target, and accepts the client's token for it. Returns the problem if not.
 ///
-/// Nothing is recorded: the line has two bodies, which the ingress notices after all other checks.
+/// Nothing is recorded: the line has an empty idempotency key, which the ingress notices after all other checks.
 pub async fn probe(client: &Client, target: LineTarget<'_>) -> Result<Option<Problem>, CliError> {
     let mut line = Vec::new();
-    let body = LineBody::Json(r#"0,"body-base64":"""#);
-    Line { target, body, identity: LineIdentity::None }.encode(&mut line);
+    Line { target, body: LineBody::Empty, identity: LineIdentity::Key("") }.encode(&mut line);
     let response = client.send(ACTION, batch_request(line)).await.map_err(request_error)?;
     let problem = parse_result(&response.body, 1)?.problem.map(Problem::from_members);
-    match problem.filter(|problem| problem.code() != "malformed-line") {
+    match problem.filter(|problem| problem.code() != "malformed-idempotency-key") {
         Some(problem) if problem.is_retriable() => Err(problem.into_error(ACTION)),
         problem => Ok(problem),
     }

@@ -10,22 +10,18 @@ use crate::{
 
 /// The members of an object, by name.
 #[derive(Debug, Clone)]
-pub struct Fields<A>(pub Vec<Field<A>>);
+pub struct Fields<A>(Vec<Field<A>>);
 
-/// A member of [`Fields`].
 #[derive(Debug, Clone)]
-pub struct Field<A> {
-    /// The member's name.
-    pub name: String,
+struct Field<A> {
+    name: String,
     /// The JSON of the name.
     quoted_name: String,
-    /// The member's value.
-    pub value: FieldValue<A>,
+    value: FieldValue<A>,
 }
 
-/// The value of a [`Field`].
 #[derive(Debug, Clone)]
-pub enum FieldValue<A> {
+enum FieldValue<A> {
     /// The JSON of a constant.
     Constant(String),
     /// A text with at least one placeholder.
@@ -54,6 +50,11 @@ impl<A: Attribute> Fields<A> {
         }
         out.push('}');
         Ok(out)
+    }
+
+    /// The names of the members.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|field| field.name.as_str())
     }
 
     /// Whether a placeholder needs the data.

@@ -110,6 +110,13 @@ pub struct Path {
     steps: Vec<String>,
 }
 
+impl Path {
+    /// The name of the outermost member.
+    pub fn first_step(&self) -> Option<&str> {
+        self.steps.first().map(String::as_str)
+    }
+}
+
 /// The text is not a [`Path`].
 #[derive(Debug, thiserror::Error)]
 #[error("invalid path {0:?}: expected names with dots between them, as in items.0.price")]

@@ -53,6 +53,11 @@ impl Status {
         std::mem::replace(flag, is_connected) != is_connected
     }
 
+    /// Whether the latest call to Stead has succeeded.
+    pub fn reaches_stead(&self) -> bool {
+        self.reaches_stead
+    }
+
     /// Whether the latest calls to both sides have succeeded.
     pub fn is_connected(&self) -> bool {
         self.reaches_stead && self.reaches_system

@@ -97,8 +97,14 @@ impl<A: Attribute> Template<A> {
 
     /// Whether a placeholder needs the data.
     pub fn has_fields(&self) -> bool {
-        self.parts.iter().any(|part| {
-            matches!(part, Part::Placeholder(Placeholder { origin: Origin::Field(_), .. }))
+        self.field_names().next().is_some()
+    }
+
+    /// The members of the data that the placeholders use.
+    pub fn field_names(&self) -> impl Iterator<Item = &str> {
+        self.parts.iter().filter_map(|part| match part {
+            Part::Placeholder(Placeholder { origin: Origin::Field(path), .. }) => path.first_step(),
+            Part::Placeholder(_) | Part::Literal(_) => None,
         })
     }
 

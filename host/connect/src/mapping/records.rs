@@ -1,12 +1,15 @@
 //! The table `[to.stead]`: makes a record a command or a publication.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Deserialize;
-use stead_client::{Batch, Line, LineBody, LineIdentity, LineTarget};
+use serde::{Deserialize, Deserializer, de::Error as _};
+use stead_client::{Line, LineBody, LineIdentity, LineTarget};
 use stead_model::{EntityId, EntityType, RequestId};
 
-use super::message::{Message, RecordAttribute};
+use super::{
+    argument_check::Argument,
+    message::{Message, RecordAttribute},
+};
 use crate::{
     dead_letters::digest,
     fields::Fields,
@@ -62,8 +65,20 @@ enum Receiver {
     },
 }
 
-/// The command for a value of the template `command`. `None` skips the record.
-type Commands = BTreeMap<String, Option<String>>;
+/// What each value of the template `command` stands for.
+type Commands = BTreeMap<String, Choice>;
+
+/// A value of `commands`. `None` skips the record.
+#[derive(Debug)]
+struct Choice(Option<Command>);
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Command {
+    name: String,
+    /// Replaces the mapping's `fields`.
+    fields: Option<Fields<RecordAttribute>>,
+}
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
@@ -72,7 +87,7 @@ struct Table {
     entity_type: Option<EntityType>,
     id: Option<RecordTemplate>,
     command: Option<RecordTemplate>,
-    commands: Option<BTreeMap<String, toml::Value>>,
+    commands: Option<Commands>,
     topic: Option<EntityType>,
     key: Option<RecordTemplate>,
     idempotency_key: Option<RecordTemplate>,
@@ -98,12 +113,7 @@ impl TryFrom<Table> for RecordMapping {
                 command: (table.command)
                     .or_else(|| table.commands.as_ref().map(|_| template("{@operation}")))
                     .ok_or("a `type` needs a `command`")?,
-                commands: table
-                    .commands
-                    .into_iter()
-                    .flatten()
-                    .map(command)
-                    .collect::<Result<_, _>>()?,
+                commands: table.commands.unwrap_or_default(),
             },
             (None, Some(topic))
                 if table.id.is_none() && table.command.is_none() && table.commands.is_none() =>
@@ -123,45 +133,93 @@ impl TryFrom<Table> for RecordMapping {
     }
 }
 
-fn command((value, name): (String, toml::Value)) -> Result<(String, Option<String>), &'static str> {
-    match name {
-        toml::Value::String(name) => Ok((value, Some(name))),
-        toml::Value::Boolean(false) => Ok((value, None)),
-        _ => Err("each value of `commands` is the name of a command, or false"),
+impl<'de> Deserialize<'de> for Choice {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        match toml::Value::deserialize(deserializer)? {
+            toml::Value::Boolean(false) => Ok(Self(None)),
+            toml::Value::String(name) => Ok(Self(Some(Command { name, fields: None }))),
+            toml::Value::Table(table) => table
+                .try_into()
+                .map(Self)
+                .map_err(|error: toml::de::Error| D::Error::custom(error.message())),
+            _ => Err(D::Error::custom(
+                r#"expected "COMMAND", { name = "COMMAND", fields = {…} } or false"#,
+            )),
+        }
     }
 }
 
 impl RecordMapping {
     /// Whether a placeholder needs the data.
     pub fn has_fields(&self) -> bool {
+        let own = self.named_commands().into_iter().filter_map(|(_, fields)| fields);
+        !self.used_fields().is_empty() || own.chain(&self.fields).any(Fields::has_fields)
+    }
+
+    /// The fields that the id, the command and the keys come from.
+    fn used_fields(&self) -> Vec<&str> {
         let templates = match &self.receiver {
             Receiver::Entity { id, command, .. } => [Some(id), Some(command)],
             Receiver::Topic { key, .. } => [key.as_ref(), None],
         };
-        templates.into_iter().flatten().chain(&self.idempotency_key).any(Template::has_fields)
-            || self.fields.as_ref().is_some_and(Fields::has_fields)
+        templates
+            .into_iter()
+            .flatten()
+            .chain(&self.idempotency_key)
+            .flat_map(Template::field_names)
+            .collect()
+    }
+
+    /// The commands that the file names, and their `fields`.
+    fn named_commands(&self) -> Vec<(&str, Option<&Fields<RecordAttribute>>)> {
+        let Receiver::Entity { command, commands, .. } = &self.receiver else { return Vec::new() };
+        let chosen = commands.values().filter_map(|choice| choice.0.as_ref());
+        let chosen = chosen.map(|Command { name, fields }| {
+            (name.as_str(), fields.as_ref().or(self.fields.as_ref()))
+        });
+        let literal = command.as_literal().filter(|name| !commands.contains_key(*name));
+        chosen.chain(literal.map(|name| (name, self.fields.as_ref()))).collect()
     }
 
     /// The targets that the file names, with any id. If only records name commands, the command is empty.
     pub fn targets(&self) -> Vec<LineTarget<'_>> {
-        match &self.receiver {
+        let entity_type = match &self.receiver {
             Receiver::Topic { topic, .. } => {
-                vec![LineTarget::Topic { topic: topic.as_str(), key: None }]
+                return vec![LineTarget::Topic { topic: topic.as_str(), key: None }];
             }
-            Receiver::Entity { entity_type, command, commands, .. } => {
-                let mut names: Vec<&str> =
-                    commands.values().flatten().map(String::as_str).collect();
-                names.extend(command.as_literal().filter(|name| !commands.contains_key(*name)));
-                names.sort_unstable();
-                names.dedup();
-                names.extend(names.is_empty().then_some(""));
-                let entity_type = entity_type.as_str();
-                names
-                    .into_iter()
-                    .map(|command| LineTarget::Entity { entity_type, id: "any", command })
-                    .collect()
-            }
+            Receiver::Entity { entity_type, .. } => entity_type.as_str(),
+        };
+        let mut names: BTreeSet<_> =
+            self.named_commands().into_iter().map(|(name, _)| name).collect();
+        names.extend(names.is_empty().then_some(""));
+        names
+            .into_iter()
+            .map(|command| LineTarget::Entity { entity_type, id: "any", command })
+            .collect()
+    }
+
+    /// The receivers' type, unless they are a topic.
+    pub fn entity_type(&self) -> Option<&EntityType> {
+        match &self.receiver {
+            Receiver::Entity { entity_type, .. } => Some(entity_type),
+            Receiver::Topic { .. } => None,
         }
+    }
+
+    /// Where the mapping doesn't fit the commands' schemas in the type's OpenAPI document.
+    pub fn mismatches(
+        &self,
+        entity_type: &EntityType,
+        document: &serde_json::Value,
+    ) -> Vec<String> {
+        let mismatches = self.named_commands().into_iter().filter_map(|(command, fields)| {
+            let argument = match fields {
+                Some(fields) => Argument::Mapped(fields.names().collect()),
+                None => Argument::Whole(self.used_fields()),
+            };
+            argument.mismatch(document, entity_type.as_str(), command)
+        });
+        mismatches.collect()
     }
 
     /// Whether a record can name a command that the file doesn't name.
@@ -169,24 +227,28 @@ impl RecordMapping {
         matches!(&self.receiver, Receiver::Entity { command, .. } if command.as_literal().is_none())
     }
 
-    /// Adds the line of a record. Returns false if `commands` skips the record.
-    pub fn push(
+    /// Calls `take` with the line of a record. Returns false if `commands` skips the record.
+    pub fn map(
         &self,
         record: &Record,
         format: Format,
         topic_separator: char,
-        batch: &mut Batch,
+        take: impl FnOnce(&Line<'_>),
     ) -> Result<bool, Unusable> {
         let message = Message::decode(record, format, topic_separator)?;
         let render =
             |template: &RecordTemplate| template.render(&message, message.document(), verbatim);
         let (id_text, command_text, key_text);
+        let mut fields = self.fields.as_ref();
         let target = match &self.receiver {
             Receiver::Entity { entity_type, id, command, commands } => {
                 command_text = render(command)?;
                 let command = match commands.get(&command_text) {
-                    Some(Some(renamed)) => renamed,
-                    Some(None) => return Ok(false),
+                    Some(Choice(Some(chosen))) => {
+                        fields = chosen.fields.as_ref().or(fields);
+                        &chosen.name
+                    }
+                    Some(Choice(None)) => return Ok(false),
                     None => &command_text,
                 };
                 id_text = render(id)?;
@@ -213,10 +275,9 @@ impl RecordMapping {
             }
             (None, Identity::None) => LineIdentity::None,
         };
-        let mapped =
-            self.fields.as_ref().map(|fields| mapped_body(fields, &message)).transpose()?;
+        let mapped = fields.map(|fields| mapped_body(fields, &message)).transpose()?;
         let body = mapped.as_deref().map_or_else(|| message.body(), LineBody::Json);
-        batch.push(&Line { target, body, identity });
+        take(&Line { target, body, identity });
         Ok(true)
     }
 }

@@ -9,6 +9,8 @@ mod sender;
 mod sink_loop;
 mod source_loop;
 mod standby;
+#[cfg(test)]
+mod tests;
 
 use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
@@ -90,7 +92,7 @@ impl<S: Source> Connector for SourceConnector<S> {
     }
 
     async fn check_stead(&self) -> Result<Vec<String>> {
-        self.sender().verify(None).await
+        self.sender().findings().await
     }
 
     async fn run(&self, stop: &CancellationToken) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stead_client::{Batch, LineOutcome, LineTarget, Problem};
+use stead_client::{Batch, LineOutcome, LineTarget, Problem, Request};
 use tokio::sync::mpsc;
 
 use super::environment::Environment;
@@ -41,7 +41,7 @@ enum Verdict {
 
 impl Sender {
     /// Fails if the ingress would refuse all lines of a target, or the dead letters. Returns findings.
-    pub async fn verify(&self, mut retry: Option<&mut Retry>) -> Result<Vec<String>> {
+    async fn verify(&self, mut retry: Option<&mut Retry>) -> Result<Vec<String>> {
         let mut findings = Vec::new();
         for target in self.mapping.targets() {
             let problem = self.environment.ingress.probe(target, retry.as_deref_mut()).await?;
@@ -62,6 +62,26 @@ impl Sender {
             });
         }
         findings.push(self.environment.dead_letters.verify(retry).await?);
+        Ok(findings)
+    }
+
+    /// Also compares the mapping with the commands' schemas. With several commands a mismatch is only a finding,
+    /// because the records for a command may lack the field.
+    pub async fn findings(&self) -> Result<Vec<String>> {
+        let mut findings = self.verify(None).await?;
+        let Some(entity_type) = self.mapping.entity_type() else { return Ok(findings) };
+        let (action, client) = ("could not read the schemas", self.environment.ingress.client()?);
+        let response =
+            client.send(action, Request::get(format!("/openapi/{entity_type}.json"))).await;
+        let mismatches = match response.and_then(|response| response.json(action)) {
+            Ok(document) => self.mapping.mismatches(entity_type, &document),
+            Err(error) => return Ok([findings, vec![error.message]].concat()),
+        };
+        if let Some(mismatch) = mismatches.first().filter(|_| !self.mapping.has_variable_command())
+        {
+            return Err(Error::config(format!("[to.stead]: {mismatch}")));
+        }
+        findings.extend(mismatches);
         Ok(findings)
     }
 

@@ -66,6 +66,7 @@ impl<S: Sink> SinkConnector<S> {
             let Err(error) = self.connection(&mut retry, stop).await else { break };
             match error.kind {
                 ErrorKind::Fatal(_) => return Err(error),
+                _ if stop.is_cancelled() => tracing::warn!("{error}"),
                 ErrorKind::Transient => drop(stop.run_until_cancelled(retry.pause(&error)).await),
                 ErrorKind::Fenced => {
                     self.environment.enter_standby(&error);

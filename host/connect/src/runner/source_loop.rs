@@ -100,6 +100,7 @@ impl<S: Source> SourceConnector<S> {
             window.forget_checkpoints();
             match error.kind {
                 ErrorKind::Fatal(_) => return Err(error),
+                _ if stop.is_cancelled() => tracing::warn!("{error}"),
                 ErrorKind::Transient => drop(stop.run_until_cancelled(retry.pause(&error)).await),
                 ErrorKind::Fenced => {
                     retry.succeeded();
@@ -126,14 +127,12 @@ impl<S: Source> SourceConnector<S> {
         self.environment.status.lock().is_standby = false;
         retry.connected();
         let mut lag_due = Instant::now() + READ_WAIT_MAX;
-        while !(stop.is_cancelled() && window.chunks.is_empty()) {
+        while !stop.is_cancelled() || window.can_drain() {
             if window.has_room() && !stop.is_cancelled() {
                 if let Some(chunk) = self.limit(source.read(window.read_wait())).await? {
-                    window.push(
-                        chunk.checkpoint,
-                        &chunk_size(&chunk.records),
-                        self.map(chunk.records),
-                    );
+                    let (records, bytes) =
+                        (chunk.records.len(), chunk.records.iter().map(size).sum());
+                    window.push(chunk.checkpoint, records, bytes, self.map(chunk.records));
                 }
             } else if !window.wait(KEEP_ALIVE_INTERVAL).await? {
                 self.limit(source.keep_alive()).await?;
@@ -155,7 +154,10 @@ impl<S: Source> SourceConnector<S> {
     fn map(&self, records: Vec<Record>) -> Delivery {
         let (mut delivery, format) = (Delivery::default(), S::format(&self.config));
         for record in records {
-            match self.mapping.push(&record, format, S::TOPIC_SEPARATOR, &mut delivery.batch) {
+            match self
+                .mapping
+                .map(&record, format, S::TOPIC_SEPARATOR, |line| delivery.batch.push(line))
+            {
                 Ok(true) => delivery.records.push(record),
                 Ok(false) => {}
                 Err(reason) => delivery.letters.push(Letter::of_record(&record, reason.0, None)),
@@ -169,19 +171,9 @@ impl<S: Source> SourceConnector<S> {
     }
 }
 
-struct ChunkSize {
-    records: usize,
-    bytes: usize,
-}
-
-fn chunk_size(records: &[Record]) -> ChunkSize {
-    let bytes = records.iter().map(|record| {
-        let headers = record.headers.iter().map(|(name, value)| name.len() + value.len());
-        record.payload.len()
-            + record.key.as_ref().map_or(0, |key| key.len())
-            + headers.sum::<usize>()
-    });
-    ChunkSize { records: records.len(), bytes: bytes.sum() }
+fn size(record: &Record) -> usize {
+    let headers = record.headers.iter().map(|(name, value)| name.len() + value.len());
+    record.payload.len() + record.key.as_ref().map_or(0, |key| key.len()) + headers.sum::<usize>()
 }
 
 impl<C> Window<C> {
@@ -205,18 +197,18 @@ impl<C> Window<C> {
         self.records.max(self.chunks.len()) < WINDOW_RECORDS_MAX && self.bytes < WINDOW_BYTES_MAX
     }
 
+    /// Whether a connector that stops should wait for the sender.
+    fn can_drain(&self) -> bool {
+        !self.chunks.is_empty() && self.environment.status.lock().reaches_stead()
+    }
+
     /// Short while a commit can be expected soon. A server may send no more until then.
     fn read_wait(&self) -> Duration {
         let age = self.chunks.front().and_then(|chunk| chunk.read_at.elapsed().ok());
         age.map_or(READ_WAIT_MAX, |age| (age / 4).clamp(READ_WAIT_MIN, READ_WAIT_MAX))
     }
 
-    fn push(
-        &mut self,
-        checkpoint: C,
-        &ChunkSize { records, bytes }: &ChunkSize,
-        delivery: Delivery,
-    ) {
+    fn push(&mut self, checkpoint: C, records: usize, bytes: usize, delivery: Delivery) {
         let (checkpoint, read_at) = (Some(checkpoint), SystemTime::now());
         self.chunks.push_back(SentChunk { checkpoint, records, bytes, read_at });
         (self.records, self.bytes) = (self.records + records, self.bytes + bytes);

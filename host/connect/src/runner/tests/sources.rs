@@ -1,0 +1,180 @@
+//! Each record of a source counts once, or is a dead letter.
+
+use serde_json::{Value, json};
+use stead_terminal::ExitCode;
+use stead_tests::recorder;
+
+use super::Fixture;
+use crate::error::{Error, ErrorKind};
+
+const TO_TOPIC: &str = "[from.memory]; [to.stead]; topic = 't'";
+const TO_RECORDER: &str = "[from.memory]; [to.stead]; type = 'recorder'; id = '{id}'";
+
+impl Fixture {
+    fn produce(&self, payloads: impl IntoIterator<Item = impl ToString>) {
+        self.server.lock().payloads.extend(payloads.into_iter().map(|it| it.to_string().into()));
+    }
+
+    async fn all_committed(&self) {
+        let total = self.server.lock().payloads.len();
+        self.wait("all records are committed", || self.server.lock().committed == total).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_count_once_although_commits_fail() {
+    let fixture = Fixture::new("once").await;
+    fixture.produce(0..3000);
+    fixture.server.lock().errors = [Error::transient("down"), Error::fenced("taken")].into();
+    let instance = fixture.instance(&format!("timeout = '1s'; {TO_TOPIC}"));
+    instance.run_during(fixture.all_committed()).await;
+    assert_eq!(fixture.bodies("t/default").await, (0..3000).map(Value::from).collect::<Vec<_>>());
+    assert!(instance.status().duplicates > 0 && !instance.status().is_standby);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn frozen_node_bounds_reading_and_holds_commits() {
+    let fixture = Fixture::new("frozen").await;
+    fixture.produce(0..12_000);
+    fixture.node.signal("STOP");
+    let instance = fixture.instance(&format!("timeout = '1s'; {TO_TOPIC}"));
+    let work = async {
+        fixture.wait("the source is kept alive", || fixture.server.lock().keep_alives >= 2).await;
+        let (read, status) = (fixture.server.lock().read, instance.status());
+        assert!((4096..10_000).contains(&read), "{read}");
+        assert_eq!(fixture.server.lock().committed, 0);
+        assert!(!status.is_connected() && status.errors > 0 && status.behind_since.is_some());
+        fixture.node.signal("CONT");
+        fixture.all_committed().await;
+    };
+    instance.run_during(work).await;
+    assert_eq!(fixture.bodies("t/default").await.len(), 12_000);
+    assert!(instance.status().is_connected() && instance.status().behind_since.is_none());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unusable_records_are_dead_letters_once() {
+    let fixture = Fixture::new("unusable").await;
+    recorder::deploy(&fixture.node, json!({})).await;
+    let record = |command: &str, serial: &str| {
+        json!({"id": 1, "command": command, "serial": serial}).to_string()
+    };
+    let large = "x".repeat(5 << 20);
+    fixture.produce([
+        record("record", "a"),
+        "{".into(),
+        record("record-new", "a"),
+        record("explode", "b"),
+    ]);
+    fixture.produce([record("record", &large), record("totals", "b"), record("record", "c")]);
+    let mapping =
+        format!("{TO_RECORDER}; command = '{{command}}'; fields = {{ serial = '{{serial}}' }}");
+
+    let error = fixture.instance(&mapping).fatal_error().await;
+    assert!(error.message.starts_with("can't use the record 1 of memory"), "{error}");
+    assert_eq!(fixture.server.lock().committed, 0);
+
+    for _ in 0..2 {
+        fixture.server.lock().committed = 0;
+        let instance = fixture.instance(&format!("dead-letter-topic = 'bad'; {mapping}"));
+        instance.run_during(fixture.all_committed()).await;
+    }
+    assert_eq!(
+        fixture.bodies("recorder/1").await,
+        [json!({"serial": "a"}), json!({"serial": "c"})]
+    );
+    let mut letters = fixture.dead_letters().await;
+    letters.sort_by_key(|letter| letter["position"].to_string());
+    let facts = letters
+        .iter()
+        .map(|letter| json!([letter["position"], letter["code"], letter["truncated"]]));
+    let expected = json!([
+        ["1", null, null],
+        ["2", "repeated", null],
+        ["3", "unknown-command", null],
+        ["4", "body-too-large", true],
+        ["5", "malformed-line", null],
+    ]);
+    assert_eq!(facts.collect::<Value>(), expected);
+    assert_eq!(letters.first().map(|letter| &letter["payload"]), Some(&json!("{")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejection_stops_the_source_unless_it_is_skipped() {
+    let fixture = Fixture::new("rejected").await;
+    recorder::deploy(&fixture.node, json!({})).await;
+    fixture.produce([json!({"id": 1}), json!({"id": 1})]);
+    let mapping = format!("{TO_RECORDER}; command = 'record-new'; fields = {{ serial = 'a' }}");
+    for _ in 0..2 {
+        let error = fixture.instance(&mapping).fatal_error().await;
+        assert!(error.message.contains("record 1 of memory: rejected (repeated)"), "{error}");
+    }
+    let instance = fixture.instance(&format!("{mapping}; on-rejection = 'skip'"));
+    instance.run_during(fixture.all_committed()).await;
+    assert_eq!((instance.status().rejections, instance.status().duplicates), (1, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failing_entity_holds_the_source_or_gives_a_letter() {
+    let fixture = Fixture::new("failing").await;
+    fixture.node.deploy(&stead_guest_builder::guest("faulty"), &json!({"type": "faulty"})).await;
+    fixture.produce(["recurse", "events=1"]);
+    let file = "dead-letter-topic = 'bad'; [from.memory]; format = 'bytes'; \
+                [to.stead]; type = 'faulty'; id = '1'; command = 'act'";
+    let instance = fixture.instance(file);
+    instance
+        .run_during(fixture.wait("the record is retried", || instance.status().errors >= 4))
+        .await;
+    assert_eq!((fixture.server.lock().committed, instance.status().dead_letters), (0, 0));
+    assert!(fixture.node.events("faulty/1").await.is_empty());
+
+    fixture
+        .instance(&format!("{file}; on-failure = 'dead-letter'"))
+        .run_during(fixture.all_committed())
+        .await;
+    assert_eq!(fixture.node.events("faulty/1").await.len(), 1);
+    let letters = fixture.dead_letters().await;
+    assert!(matches!(&letters[..], [letter] if letter["code"] == "entity-failed"), "{letters:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_names_what_stead_would_refuse_and_records_nothing() {
+    let fixture = Fixture::new("checked").await;
+    recorder::deploy(&fixture.node, json!({})).await;
+    let issuer =
+        json!({"issuer": "i", "audience": "a", "jwks": fixture.directory.path().join("keys")});
+    let manifest = json!({"type": "guarded", "authentication": issuer});
+    fixture.node.deploy_bytes(stead_model::topic::COMPONENT, &manifest).await;
+    let events = fixture.node.status().await.events;
+    let record = format!("{TO_RECORDER}; command = 'record'");
+    for (file, exit_code, words) in [
+        (TO_TOPIC.replace("'t'", "'none'"), ExitCode::NotFound, "none"),
+        (TO_TOPIC.replace("'t'", "'guarded'"), ExitCode::Unauthorized, "token"),
+        (
+            format!("dead-letter-topic = 'none'; {TO_TOPIC}"),
+            ExitCode::NotFound,
+            "`dead-letter-topic`",
+        ),
+        (format!("{TO_RECORDER}; command = 'recrod'"), ExitCode::NotFound, "recrod"),
+        (format!("{TO_RECORDER}; command = 'totals'"), ExitCode::Failed, "totals"),
+        (
+            format!("{TO_RECORDER}; commands = {{ insert = 'recrod' }}"),
+            ExitCode::NotFound,
+            "recrod",
+        ),
+        (record.clone(), ExitCode::Usage, "the field `id`, which record doesn't take"),
+        (format!("{record}; fields = {{ cereal = 1 }}"), ExitCode::Usage, "no field `cereal`"),
+        (format!("{record}; fields = {{}}"), ExitCode::Usage, "needs the field `serial`"),
+    ] {
+        let error = fixture.instance(&file).connector.check_stead().await.expect_err(&file);
+        assert!(
+            error.kind == ErrorKind::Fatal(exit_code) && error.message.contains(words),
+            "{error:?}"
+        );
+    }
+    let variable = format!("{TO_RECORDER}; command = '{{c}}'");
+    for file in [TO_TOPIC.into(), variable, format!("{record}; fields = {{ serial = '{{s}}' }}")] {
+        fixture.instance(&file).connector.check_stead().await.expect(&file);
+    }
+    assert_eq!(fixture.node.status().await.events, events);
+}
