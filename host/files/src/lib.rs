@@ -9,6 +9,7 @@ mod format;
 mod formula;
 pub mod import;
 mod json_object;
+mod table_row;
 
 pub use format::{Delimiter, Format};
 pub use json_object::JsonObject;

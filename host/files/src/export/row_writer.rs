@@ -9,6 +9,7 @@ use super::output::Output;
 use crate::{
     Delimiter, Format, JsonObject, formula,
     json_object::{on_one_line, text_of},
+    table_row,
 };
 
 /// How an export is written.
@@ -55,9 +56,9 @@ impl RowWriter {
         if self.options.has_byte_order_mark {
             self.output.write("\u{feff}".as_bytes())?;
         }
-        let header = self.table([columns.iter().map(|name| formula::escape(name))])?;
+        let header = self.table([columns.iter().map(|name| formula::escape(name))]);
         self.columns = Some(columns);
-        self.output.write(&header)
+        self.output.write(header.as_bytes())
     }
 
     /// Writes rows.
@@ -65,14 +66,14 @@ impl RowWriter {
         if let (None, Some(JsonObject(first))) = (&self.columns, rows.first()) {
             self.write_header(first.iter().map(|(name, _)| name.clone()).collect())?;
         }
-        let bytes = match &self.columns {
-            None => rows.iter().map(|row| format!("{row}\n")).collect::<String>().into_bytes(),
+        let text = match &self.columns {
+            None => rows.iter().map(|row| format!("{row}\n")).collect(),
             Some(columns) => {
-                self.table(rows.iter().map(|row| columns.iter().map(|name| cell(row.get(name)))))?
+                self.table(rows.iter().map(|row| columns.iter().map(|name| cell(row.get(name)))))
             }
         };
         self.count += rows.len() as u64;
-        self.output.write(&bytes)
+        self.output.write(text.as_bytes())
     }
 
     /// Completes the output. A writer that is dropped instead leaves no file.
@@ -83,18 +84,14 @@ impl RowWriter {
     fn table<'a>(
         &self,
         rows: impl IntoIterator<Item = impl Iterator<Item = Cow<'a, str>>>,
-    ) -> Result<Vec<u8>, CliError> {
+    ) -> String {
         let usual =
             if self.options.format == Format::Tsv { Delimiter::TAB } else { Delimiter::COMMA };
-        let Delimiter(delimiter) = self.options.delimiter.unwrap_or(usual);
-        let mut writer = csv::WriterBuilder::new().delimiter(delimiter).from_writer(Vec::new());
-        let failed = |error: &dyn std::fmt::Display| {
-            CliError::failed(format!("could not write a row: {error}"))
-        };
+        let mut text = String::new();
         for row in rows {
-            writer.write_record(row.map(Cow::into_owned)).map_err(|error| failed(&error))?;
+            table_row::append(&mut text, self.options.delimiter.unwrap_or(usual), row);
         }
-        writer.into_inner().map_err(|error| failed(&error))
+        text
     }
 }
 

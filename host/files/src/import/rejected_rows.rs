@@ -12,7 +12,7 @@ use super::{
     rows::{LINE_COLUMN, Layout, REASON_COLUMN, Row, RowContent, TEXT_MEMBER},
     source::Source,
 };
-use crate::{Delimiter, JsonObject, formula};
+use crate::{Delimiter, JsonObject, formula, table_row};
 
 /// How many numbered names are tried if a name is taken.
 const NAMES_MAX: u32 = 1_000;
@@ -57,18 +57,18 @@ impl RejectedRows {
     }
 
     fn append(&mut self, row: &Row, reason: &str) -> io::Result<()> {
-        let bytes = match (&row.content, &self.layout) {
+        let text = match (&row.content, &self.layout) {
             (RowContent::Cells(cells), Layout::Table { delimiter, .. }) => {
-                table_row(*delimiter, [&row.line.to_string(), reason], cells)?
+                table_line(*delimiter, [&row.line.to_string(), reason], cells)
             }
             (RowContent::Cells(_), Layout::JsonLines) => unreachable!("JSON Lines has no cells"),
-            (RowContent::Json(text), _) => json_line(row.line, reason, text).into_bytes(),
+            (RowContent::Json(text), _) => json_line(row.line, reason, text),
         };
         let (file, _) = match self.file.take() {
             Some(open) => self.file.insert(open),
             None => self.file.insert(self.create()?),
         };
-        file.write_all(&bytes)
+        file.write_all(text.as_bytes())
     }
 
     fn create(&self) -> io::Result<(File, u32)> {
@@ -79,7 +79,9 @@ impl RejectedRows {
         if let Layout::Table { delimiter, header } = &self.layout {
             // Without the byte order mark, Excel doesn't read UTF-8.
             file.write_all("\u{feff}".as_bytes())?;
-            file.write_all(&table_row(*delimiter, [LINE_COLUMN, REASON_COLUMN], header)?)?;
+            file.write_all(
+                table_line(*delimiter, [LINE_COLUMN, REASON_COLUMN], header).as_bytes(),
+            )?;
         }
         Ok((file, number))
     }
@@ -143,11 +145,10 @@ fn write_error(path: &Path, error: &io::Error) -> CliError {
     CliError::file("write", path, error).hint("--rejected FILE names the file of rejected rows")
 }
 
-fn table_row(delimiter: Delimiter, first: [&str; 2], cells: &[String]) -> io::Result<Vec<u8>> {
-    let mut writer = csv::WriterBuilder::new().delimiter(delimiter.0).from_writer(Vec::new());
-    let cells = first.into_iter().chain(cells.iter().map(String::as_str));
-    writer.write_record(cells.map(|cell| formula::escape(cell).into_owned()))?;
-    writer.into_inner().map_err(csv::IntoInnerError::into_error)
+fn table_line(delimiter: Delimiter, first: [&str; 2], cells: &[String]) -> String {
+    let (mut line, cells) = (String::new(), cells.iter().map(String::as_str));
+    table_row::append(&mut line, delimiter, first.into_iter().chain(cells).map(formula::escape));
+    line
 }
 
 fn json_line(line: u64, reason: &str, text: &str) -> String {
