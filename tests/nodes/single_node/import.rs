@@ -100,6 +100,9 @@ async fn only_the_same_content_counts_as_imported() {
     assert!(other_flags.exit == 2 && other_flags.stderr.contains("other flags"), "{other_flags:?}");
     assert_eq!(counts(&run("--again 2").await), (0, [2, 0, 0]));
     assert_eq!(counts(&run("--again 2").await), (0, [0, 2, 0]));
+    write(&fixture, "a.csv", "id,serial\r\n1,a\r\n1,NA\r\n1,b\r\n");
+    let grown = run("").await;
+    assert!(grown.exit == 2 && grown.stderr.contains("up to line 3"), "{grown:?}");
     write(&fixture, "a.csv", "id,serial\n1,b\n");
     assert_eq!(counts(&run("").await), (0, [1, 0, 0]));
     assert_eq!(serials(&node, 1).await, ["a", "NA", "a", "NA", "b"]);

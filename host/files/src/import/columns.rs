@@ -11,6 +11,7 @@ use super::{
 
 /// The most names in a message.
 const LISTED_MAX: usize = 40;
+pub const TITLE_HINT: &str = "--skip-lines COUNT skips a title above the header";
 pub const UNKNOWN_HINT: &str = "--rename COLUMN=FIELD fills another field; --ignore COLUMN or --ignore-unknown leaves columns out";
 
 /// The command that rows are sent to.
@@ -97,11 +98,15 @@ impl Target {
         header: &[String],
         options: &ColumnOptions,
     ) -> Result<Vec<Column>, CliError> {
-        let id = options.id.as_ref().map(|id| find(header, |name| name, id).unwrap_or(id).clone());
-        let options = ColumnOptions { id, ..options.clone() };
+        let (mut options, mut absent) = (options.clone(), Vec::new());
+        for name in named_columns(&mut options) {
+            match find(header, |name| name, name) {
+                Some(spelled) => name.clone_from(spelled),
+                None => absent.push(name.clone()),
+            }
+        }
         let columns: Vec<Column> = header.iter().map(|name| self.column(name, &options)).collect();
-        let absent = named_columns(&options).filter(|name| !header.contains(name));
-        let absent = absent.map(String::as_str).chain(self.unfilled(&columns));
+        let absent = absent.iter().map(String::as_str).chain(self.unfilled(&columns));
         let unknown = columns.iter().filter(|column| column.is_unknown && !column.name.is_empty());
         let faults = [
             ("missing", list(absent)),
@@ -120,7 +125,7 @@ impl Target {
             .hint(format!("the file's header: {}", list(header.iter().map(String::as_str))))
             .hint(format!("the command's fields: {}", list(fields)))
             .hint(UNKNOWN_HINT)
-            .hint("--skip-lines COUNT skips a title above the header"))
+            .hint(TITLE_HINT))
     }
 
     /// The required fields that none of the columns fills.
@@ -155,10 +160,10 @@ fn is_object(shape: &Shape) -> bool {
     matches!(shape, Shape::Object(_) | Shape::Map(_) | Shape::Any)
 }
 
-fn named_columns(options: &ColumnOptions) -> impl Iterator<Item = &String> {
-    let renamed = options.renamed.iter().map(|(column, _)| column);
-    let typed = options.types.iter().map(|(column, _)| column);
-    options.id.iter().chain(&options.ignored).chain(renamed).chain(typed)
+fn named_columns(options: &mut ColumnOptions) -> impl Iterator<Item = &mut String> {
+    let renamed = options.renamed.iter_mut().map(|(column, _)| column);
+    let typed = options.types.iter_mut().map(|(column, _)| column);
+    options.id.iter_mut().chain(&mut options.ignored).chain(renamed).chain(typed)
 }
 
 fn value_for<'a, T>(name: &str, pairs: &'a [(String, T)]) -> Option<&'a T> {

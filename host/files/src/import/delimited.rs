@@ -51,8 +51,8 @@ impl Dialect {
         Ok((Self { delimiter, has_quotes: !options.ignores_quotes, has_padding }, header))
     }
 
-    /// The cells of the row that begins with `line`. A quoted line break continues in `lines`.
-    pub fn split(self, mut line: Line, lines: &mut Lines) -> Result<Vec<String>, CliError> {
+    /// The cells of the row that begins with `line`. A quoted line break continues in `lines`, and replaces `line`.
+    pub fn split(self, line: &mut Line, lines: &mut Lines) -> Result<Vec<String>, CliError> {
         let (number, delimiter) = (line.number, self.delimiter.as_char());
         let (mut cells, mut offset, mut budget) = (Vec::new(), 0, ROW_BYTES_MAX);
         while cells.len() < CELLS_MAX {
@@ -62,7 +62,7 @@ impl Dialect {
             }
             if self.has_quotes && rest.starts_with('"') {
                 let start = line.text.len() - rest.len() + 1;
-                let (cell, end) = read_quoted(&mut line, start, lines, &mut budget)?;
+                let (cell, end) = read_quoted(line, start, lines, &mut budget)?;
                 cells.push(cell);
                 rest = line.text.split_at(end).1.trim_start_matches(' ');
                 if !rest.is_empty() && !rest.starts_with(delimiter) {

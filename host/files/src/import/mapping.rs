@@ -5,7 +5,7 @@ use stead_terminal::CliError;
 
 use super::{
     cell::{Fault, Notation, Value, no_value, shortened, shown},
-    columns::{Column, Target, UNKNOWN_HINT, repeated},
+    columns::{Column, TITLE_HINT, Target, UNKNOWN_HINT, repeated},
     number,
     options::ColumnOptions,
     rows::{LINE_COLUMN, Layout, REASON_COLUMN, Row, RowContent, TEXT_MEMBER},
@@ -72,8 +72,9 @@ impl Mapping {
         if lacks_cells || cells.iter().skip(self.columns.len()).any(|cell| !cell.trim().is_empty())
         {
             let (found, expected) = (cells.len(), self.columns.len());
+            let noun = if found == 1 { "cell" } else { "cells" };
             return Err(Fault::Row(format!(
-                "the row has {found} cells, but the header has {expected}"
+                "the row has {found} {noun}, but the header has {expected}"
             )));
         }
         let pairs = || self.columns.iter().zip(cells);
@@ -84,9 +85,8 @@ impl Mapping {
             pairs().position(|(column, cell)| column.is_unknown && !cell.trim().is_empty())
         {
             let fault = format!("column {} has a value, but no name in the header", index + 1);
-            let hint =
-                "--ignore-unknown leaves it out; --skip-lines COUNT skips a title above the header";
-            return Err(Fault::File { fault, hint: hint.into() });
+            let hint = format!("--ignore-unknown leaves it out; {TITLE_HINT}");
+            return Err(Fault::File { fault, hint });
         }
         self.message(cells.iter().map(|cell| Value::Cell(cell)))
     }

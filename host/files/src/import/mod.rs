@@ -7,6 +7,7 @@
 mod cell;
 mod columns;
 mod delimited;
+mod gzip;
 mod lines;
 mod mapping;
 mod number;

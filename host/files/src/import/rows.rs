@@ -4,7 +4,12 @@ use std::collections::VecDeque;
 
 use stead_terminal::CliError;
 
-use super::{delimited::Dialect, lines::Lines, options::ReadOptions, source::Source};
+use super::{
+    delimited::Dialect,
+    lines::{Line, Lines},
+    options::ReadOptions,
+    source::Source,
+};
 use crate::{Delimiter, Format, formula};
 
 /// The column of a file of rejected rows that has the line in the original.
@@ -63,6 +68,10 @@ pub struct Rows {
     trims: bool,
     /// Whether the file is a table of rejected rows, whose cells are escaped.
     is_rejected_table: bool,
+    /// Whether the header ends with a carriage return alone.
+    has_lone_returns: bool,
+    /// The line after the latest row that ended so, unlike the header.
+    after_stray_return: Option<u64>,
     /// Rows that may turn out to be the footer.
     ahead: VecDeque<Row>,
     footer_rows: usize,
@@ -71,6 +80,7 @@ pub struct Rows {
 impl Rows {
     /// Detects the format, and reads the header.
     pub fn open(source: &Source, options: &ReadOptions) -> Result<Self, CliError> {
+        let options = &applicable(source, options)?;
         let mut lines = Lines::open(source, options.encoding)?;
         for _ in 0..options.skip_lines {
             lines.next()?.ok_or_else(|| empty(source))?;
@@ -83,6 +93,8 @@ impl Rows {
             dialect: None,
             trims: options.trims,
             is_rejected_table: false,
+            has_lone_returns: false,
+            after_stray_return: None,
             ahead: VecDeque::new(),
             footer_rows: options.skip_footer.unwrap_or(0).into(),
         };
@@ -90,8 +102,9 @@ impl Rows {
             check_json_lines(&first.text, first.number, source)?;
             rows.ahead.push_back(Row { line: first.number, content: RowContent::Json(first.text) });
         } else {
-            let (dialect, line) = Dialect::detect(first, &mut rows.lines, options)?;
-            let names = dialect.split(line, &mut rows.lines)?;
+            let (dialect, mut line) = Dialect::detect(first, &mut rows.lines, options)?;
+            let names = dialect.split(&mut line, &mut rows.lines)?;
+            rows.has_lone_returns = line.ending == "\r";
             rows.is_rejected_table = names.iter().take(2).eq([LINE_COLUMN, REASON_COLUMN]);
             let header = rows.clean(names).iter().map(|name| name.trim().into()).collect();
             rows.layout = Layout::Table { delimiter: dialect.delimiter, header };
@@ -105,6 +118,16 @@ impl Rows {
         &self.layout
     }
 
+    /// Whether a row has a value beyond the columns of the header.
+    pub(super) fn exceeds_header(&self, row: &Row) -> bool {
+        match (&self.layout, &row.content) {
+            (Layout::Table { header, .. }, RowContent::Cells(cells)) => {
+                cells.iter().skip(header.len()).any(|cell| !cell.trim().is_empty())
+            }
+            (Layout::JsonLines, _) | (_, RowContent::Json(_)) => false,
+        }
+    }
+
     /// The next row.
     pub fn read(&mut self) -> Result<Option<Row>, CliError> {
         while self.ahead.len() <= self.footer_rows {
@@ -113,8 +136,7 @@ impl Rows {
             let content = match self.dialect {
                 None => RowContent::Json(line.text),
                 Some(dialect) => {
-                    let cells = dialect.split(line, &mut self.lines)?;
-                    let cells = self.clean(cells);
+                    let cells = self.cells(dialect, line)?;
                     if cells.iter().all(|cell| cell.trim().is_empty()) {
                         continue;
                     }
@@ -124,6 +146,19 @@ impl Rows {
             self.ahead.push_back(Row { line: number, content });
         }
         Ok(self.ahead.pop_front())
+    }
+
+    /// Fails if a carriage return has probably cut a cell of the previous row short.
+    fn cells(&mut self, dialect: Dialect, mut line: Line) -> Result<Vec<String>, CliError> {
+        if self.after_stray_return == Some(line.number) {
+            let fault = "a carriage return may end the row, or belong to a cell without quotes";
+            let hint = "quote the cell, or end all lines like the header";
+            return Err(self.lines.source.refusal(line.number - 1, fault).hint(hint));
+        }
+        let cells = dialect.split(&mut line, &mut self.lines)?;
+        let is_stray = line.ending == "\r" && !self.has_lone_returns;
+        self.after_stray_return = is_stray.then_some(line.number + 1);
+        Ok(self.clean(cells))
     }
 
     fn clean(&self, mut cells: Vec<String>) -> Vec<String> {
@@ -136,6 +171,18 @@ impl Rows {
         }
         cells
     }
+}
+
+/// A file of rejected rows has no title, no footer and regular quotes, but gets the flags of its original.
+fn applicable(source: &Source, options: &ReadOptions) -> Result<ReadOptions, CliError> {
+    let first = Lines::open(source, options.encoding)?.next()?;
+    let has_rejected_rows =
+        first.is_some_and(|line| line.text.trim_start_matches(['{', '"']).starts_with(LINE_COLUMN));
+    let options = options.clone();
+    Ok(match has_rejected_rows {
+        true => ReadOptions { skip_lines: 0, skip_footer: None, ignores_quotes: false, ..options },
+        false => options,
+    })
 }
 
 fn empty(source: &Source) -> CliError {

@@ -2,15 +2,16 @@
 
 use std::{
     fs::File,
-    io::{self, Read},
+    io::{self, BufReader, Read},
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     sync::Arc,
     time::SystemTime,
 };
 
-use flate2::read::MultiGzDecoder;
 use stead_terminal::CliError;
+
+use super::gzip::Members;
 
 const GZIP: &[u8] = b"\x1f\x8b";
 const SAVE_AS_CSV: &str = "save the sheet as \"CSV UTF-8\"; or unpack the archive";
@@ -91,7 +92,7 @@ impl Source {
         let mut signature = Vec::new();
         stored().take(2).read_to_end(&mut signature).map_err(|error| self.read_error(&error))?;
         Ok(match signature == GZIP {
-            true => Box::new(MultiGzDecoder::new(stored())),
+            true => Box::new(Members::new(BufReader::new(stored()))),
             false => Box::new(stored()),
         })
     }

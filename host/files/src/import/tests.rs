@@ -23,6 +23,7 @@ struct Import {
     read: ReadOptions,
     columns: ColumnOptions,
     target: Target,
+    earlier: Vec<String>,
 }
 
 fn import() -> Import {
@@ -36,7 +37,8 @@ fn import() -> Import {
     let publish = topic::description().commands.remove(0);
     let operation = Operation { request_schema: Some(schema.to_string()), ..publish };
     let columns = ColumnOptions { id: Some("id".into()), ..ColumnOptions::default() };
-    Import { read: ReadOptions::default(), columns, target: Target::new(&operation).unwrap() }
+    let target = Target::new(&operation).unwrap();
+    Import { read: ReadOptions::default(), columns, target, earlier: Vec::new() }
 }
 
 fn with(change: impl FnOnce(&mut Import)) -> Import {
@@ -48,7 +50,7 @@ fn with(change: impl FnOnce(&mut Import)) -> Import {
 impl Import {
     fn survey(&self, file: impl AsRef<[u8]>) -> Result<(Source, Survey), CliError> {
         let source = Source::spool(file.as_ref(), "f")?;
-        let survey = Survey::take(&source, &self.read, &self.target, &self.columns)?;
+        let survey = Survey::take(&source, &self.read, &self.target, &self.columns, &self.earlier)?;
         Ok((source, survey))
     }
 
@@ -111,6 +113,7 @@ fn ways_to_save_a_table_give_the_same_messages() {
         format!("\u{feff}{PLAIN}"),
         PLAIN.replace('\n', "\r\n"),
         PLAIN.replace('\n', "\r"),
+        PLAIN.replace("5\n", "5\r\r\n"),
         PLAIN.trim_end().into(),
         PLAIN.replace('\n', ",,\n,,,,\n \n"),
         PLAIN.replace("id,name,amount", "ID ,Name ,AMOUNT "),
@@ -127,7 +130,7 @@ fn ways_to_save_a_table_give_the_same_messages() {
         }
     }
     let (start, end) = PLAIN.split_at(17);
-    import().check([gzip(start), gzip(end)].concat(), &PLAIN_MESSAGES);
+    import().check([gzip(start), gzip(end), vec![0; 512]].concat(), &PLAIN_MESSAGES);
 }
 
 #[test]
@@ -223,6 +226,8 @@ fn damaged_and_foreign_files_are_refused() {
         import().refuses(&zipped[..length], "truncated or damaged", "again");
     }
     import().refuses([&zipped, &zipped[..20]].concat(), "truncated or damaged", "again");
+    import().refuses([&zipped[..], &[0; 9], &zipped].concat(), "truncated or damaged", "again");
+    import().refuses("id,amount\r\n1,12\r34\r\n", "line 2: a carriage return", "quote");
     import().refuses(b"PK\x03\x04\x14\0", ".xlsx", "CSV UTF-8");
     import().refuses(b"\xff\xfei\0d\0\0\xd8\n\0", "not UTF-16LE", "--encoding");
     import().refuses("\u{feff}\n", "is empty", "");
@@ -297,6 +302,8 @@ fn publications_have_texts_unless_a_type_is_given() {
         it.columns.id = None;
     });
     topic.check("zip,n,note\n01234,1.10,\n", &[r#"default {"zip":"01234","n":1.10,"note":null}"#]);
+    topic.check("Zip,N\n1,2\n1,2,3\n", &[r#"default {"Zip":"1","N":2}"#, "line 3: the row has 3"]);
+    topic.refuses("n\n1\nzip,n\n1,2\n", "more cells than its header", "--skip-lines");
     topic.check("{\"a\": [1.10], \"b\": 1e999}", &[r#"default {"a":[1.10],"b":1e999}"#]);
 }
 
@@ -321,6 +328,18 @@ fn identity_is_stable_and_follows_content_and_messages() {
         import().identity(PLAIN, Some("2")),
     ] {
         assert_ne!(other.content_prefix, plain.content_prefix);
+    }
+}
+
+#[test]
+fn rows_of_an_earlier_import_are_recognized() {
+    let later = with(|it| it.earlier = vec![import().identity(PLAIN, None).producer]);
+    for (file, line) in [
+        (format!("{PLAIN}9,,1\n"), Some(3)),
+        (format!("\u{feff}{}", PLAIN.replace('\n', "\r\n")), Some(3)),
+        (PLAIN.replace("12", "13"), None),
+    ] {
+        assert_eq!(later.survey(&file).unwrap().1.repeated_until, line, "{file}");
     }
 }
 
@@ -353,6 +372,24 @@ fn rejected_rows_are_safe_and_can_be_imported() {
         text.starts_with("{\"stead-line\":1,") && text.ends_with("\"stead-text\":\"{oops\"}\n")
     );
     import().check(text.replace("1.50", "2"), &[r#"1 {"amount":2}"#, "line 2: replace the line"]);
+}
+
+#[test]
+fn flags_of_the_original_skip_no_rejected_row() {
+    let directory = tempfile::tempdir().unwrap();
+    let import = with(|it| {
+        (it.read.skip_lines, it.read.skip_footer, it.read.ignores_quotes) = (1, Some(1), true);
+    });
+    for file in [
+        "Title\nid,name,amount\n1,5\" a,x\nTotal,,1\n",
+        "Title\n{\"id\":1,\"name\":\"5\\\" a\",\"amount\":\"x\"}\nend\n",
+    ] {
+        let text = fs::read_to_string(import.write_rejected(file, &directory.path().join("r"), 1));
+        import.check(
+            text.unwrap().replace(",x", ",1").replace(":\"x\"", ":1"),
+            &[r#"1 {"name":"5\" a","amount":1}"#],
+        );
+    }
 }
 
 #[test]

@@ -2,38 +2,42 @@
 
 use std::path::Path;
 
-use stead_files::import::{Identity, Source};
+use stead_files::import::{Identity, Source, Survey};
 use stead_terminal::CliError;
 
 use crate::{client_flags::Session, commands::producers};
 
 /// The imports that have sent rows to the same command.
-pub struct EarlierImports<'a> {
-    identity: &'a Identity,
-    producers: Vec<String>,
+pub struct EarlierImports {
+    pub producers: Vec<String>,
 }
 
-impl<'a> EarlierImports<'a> {
-    pub async fn fetch(session: &Session, identity: &'a Identity) -> Result<Self, CliError> {
+impl EarlierImports {
+    pub async fn fetch(
+        session: &Session,
+        entity_type: &str,
+        command: &str,
+    ) -> Result<Self, CliError> {
+        let prefix = Identity::target_prefix(entity_type, command);
         let all = producers::list(&session.admin).await?;
         let names = all.into_iter().map(|producer| producer.name.to_string());
-        let producers = names.filter(|name| name.starts_with(&identity.target_prefix)).collect();
-        Ok(Self { identity, producers })
+        Ok(Self { producers: names.filter(|name| name.starts_with(&prefix)).collect() })
     }
 
-    /// Whether this import has begun or ended before.
-    pub fn has_this_import(&self) -> bool {
-        self.producers.iter().any(|name| name.starts_with(&self.identity.producer))
+    /// Whether the import has begun or ended before.
+    pub fn contains(&self, identity: &Identity) -> bool {
+        self.has_prefix(&identity.producer)
     }
 
-    /// Fails if the same content was imported with other messages.
+    fn has_prefix(&self, prefix: &str) -> bool {
+        self.producers.iter().any(|name| name.starts_with(prefix))
+    }
+
+    /// Fails if the content of a new import was imported with other messages.
     ///
     /// A new producer would double the rows. The old producer would take a row that only fits now for a duplicate.
-    pub fn check_options(&self, source: &Source) -> Result<(), CliError> {
-        let Identity { content_prefix, .. } = self.identity;
-        if self.has_this_import()
-            || !self.producers.iter().any(|name| name.starts_with(content_prefix))
-        {
+    pub fn check_options(&self, source: &Source, identity: &Identity) -> Result<(), CliError> {
+        if !self.has_prefix(&identity.content_prefix) {
             return Ok(());
         }
         let name = source.name();
@@ -51,8 +55,7 @@ impl<'a> EarlierImports<'a> {
         source: &Source,
         rejected: &Path,
     ) -> Result<(), CliError> {
-        let is_new = !self.has_this_import() && !self.producers.is_empty();
-        if !is_new || source.path().is_none() || !rejected.exists() {
+        if self.producers.is_empty() || source.path().is_none() || !rejected.exists() {
             return Ok(());
         }
         let (name, rejected) = (source.name(), rejected.display());
@@ -62,4 +65,16 @@ impl<'a> EarlierImports<'a> {
         .hint(format!("if you have corrected {name}, its other rows would count twice; correct and import {rejected} instead"))
         .hint(format!("if all rows are new, move {rejected} away, or pass --rejected FILE")))
     }
+}
+
+/// Fails if a new import begins with all rows of an earlier one: the file has grown, or was saved again.
+pub fn check_repeated_rows(source: &Source, survey: &Survey) -> Result<(), CliError> {
+    let Some(line) = survey.repeated_until else { return Ok(()) };
+    let name = source.name();
+    Err(CliError::usage(format!(
+        "the rows of {name} up to line {line} are those of an earlier import, and would count twice"
+    ))
+    .hint("if that import has ended, import a file with only the later rows")
+    .hint("if it was interrupted, repeat it with the file as it was")
+    .hint("--again LABEL imports all rows once more"))
 }

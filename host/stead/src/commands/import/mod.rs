@@ -17,7 +17,7 @@ use stead_terminal::{CliError, ExitCode, count_bar, spinner};
 
 use self::{
     chunks::{Chunks, Receiver},
-    earlier_imports::EarlierImports,
+    earlier_imports::{EarlierImports, check_repeated_rows},
     flags::{ColumnFlags, FileFlags},
     report::Report,
 };
@@ -72,21 +72,27 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let source = Source::open(&args.file)?;
     let (entity_type, command) = args.receiver();
     let target = fetch_target(&session, entity_type, command, args.topic.is_some()).await?;
+    let earlier = EarlierImports::fetch(&session, entity_type.as_str(), command).await?;
     let read = args.file_flags.options();
     let columns = args.column_flags.options(args.id.clone().or_else(|| args.key.clone()));
 
     let checking = spinner(&session.screen, "checking the rows");
-    let survey = Survey::take(&source, &read, &target, &columns)?;
+    let survey = Survey::take(&source, &read, &target, &columns, &earlier.producers)?;
     drop(checking);
     check_some_row_fits(&source, &survey)?;
 
     let rows = Rows::open(&source, &read)?;
     let default_path = RejectedRows::default_path(&source, rows.layout());
     let identity = survey.identity(entity_type.as_str(), command, args.again.as_deref());
-    let earlier = EarlierImports::fetch(&session, &identity).await?;
-    earlier.check_options(&source)?;
-    if args.rejected.is_none() && args.again.is_none() {
-        earlier.check_corrected_original(&source, &default_path)?;
+    let has_begun = earlier.contains(&identity);
+    if !has_begun {
+        earlier.check_options(&source, &identity)?;
+    }
+    if !has_begun && args.again.is_none() {
+        check_repeated_rows(&source, &survey)?;
+        if args.rejected.is_none() {
+            earlier.check_corrected_original(&source, &default_path)?;
+        }
     }
 
     let path = args.rejected.clone().or((!args.dry_run).then_some(default_path));
@@ -100,7 +106,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let mapping = Mapping::new(&source, rows.layout(), &target, &columns)?;
     let chunks = Chunks::read(rows, mapping, receiver);
     let sent = send_all(args, &session, chunks, &mut report, survey.rows).await;
-    report.finish(sent, earlier.has_this_import())
+    report.finish(sent, has_begun)
 }
 
 impl Args {

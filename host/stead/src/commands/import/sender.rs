@@ -30,7 +30,7 @@ pub async fn send(session: &Session, chunk: &mut Chunk, retries: u32) -> Result<
                     entry.state = RowState::Rejected(reason(&problem));
                 }
                 LineOutcome::Failed(problem) => {
-                    drop(failure.get_or_insert((entry.row.line, problem)))
+                    failure.get_or_insert((entry.row.line, problem));
                 }
             }
         }
