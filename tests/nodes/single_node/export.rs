@@ -59,6 +59,7 @@ async fn events_are_selected_by_type_entity_and_time() {
         table[1].starts_with("recorder,'=b,1,") && table[1].ends_with("Z,recorded,'@x,,"),
         "{table:?}"
     );
+    assert_eq!(export(&fixture, &node, "recorder -o a.xlsx").await.exit, 2);
     for unknown in ["recorders", "recorder/c", "recorder/=b --event recorder"] {
         assert_eq!(export(&fixture, &node, unknown).await.exit, 5, "{unknown}");
     }
@@ -83,6 +84,8 @@ async fn large_result_of_a_view_is_paged_or_refused() {
     let first =
         lines(&fixture, &node, "--view log --query first --param count=2 --format tsv").await;
     assert_eq!(first, ["n\tid", "-1\ta", "-2\ta"]);
+    let none = "--view log --sql 'select * from log where n < 0' --format csv";
+    assert_eq!(lines(&fixture, &node, none).await, ["n,id"]);
     for (flags, cause) in [
         ("'select * from log'", "--page-by"),
         ("'select min(n, 11000) as n from log' --page-by n", "11000 in several rows"),

@@ -76,9 +76,7 @@ pub async fn export(
     let rows = EventRows::new(kinds.iter().copied().filter(|_| writer.is_table()));
     writer.write_header(rows.columns())?;
 
-    let mut has_events = false;
     let write = |events: Vec<RecordedEvent>| {
-        has_events |= !events.is_empty();
         let selected = events.iter().filter(|event| flags.selects(event));
         writer.write(&selected.map(|event| rows.row(event)).collect::<Vec<_>>())
     };
@@ -90,13 +88,11 @@ pub async fn export(
             feed_events::read(session, flags.entity_type(), retries, write).await?
         }
     }
-    // An undeployed type and an earlier version may have events, so only an empty result shows a wrong name.
+    // An undeployed type or an earlier version may have other events, so only an empty result shows a wrong name.
     let unknown = flags.event.iter().find(|name| kinds.iter().all(|kind| kind.name != **name));
-    let message = match (flags.entity_type(), unknown) {
-        (Some(name), _) if types.is_empty() && !has_events => format!("there is no type {name}"),
-        (_, Some(name)) if writer.count() == 0 => format!("there is no event {name:?}"),
-        _ => return Ok(()),
-    };
-    Err(CliError::new(ExitCode::NotFound, message)
-        .hint("`stead ls [TYPE]` lists types and their events"))
+    match unknown.filter(|_| writer.count() == 0) {
+        Some(name) => Err(CliError::new(ExitCode::NotFound, format!("there is no event {name:?}"))
+            .hint("`stead ls TYPE` lists the events of a type")),
+        None => Ok(()),
+    }
 }

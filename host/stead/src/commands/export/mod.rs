@@ -5,7 +5,7 @@ mod events;
 mod feed_events;
 mod view;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use stead_files::{
@@ -26,7 +26,7 @@ pub struct Args {
     /// Replace the file if it exists
     #[arg(long, requires = "output")]
     force: bool,
-    /// jsonl, csv or tsv [default: the file's extension, else jsonl]
+    /// jsonl, csv or tsv [default: the file's extension; without one, jsonl]
     #[arg(long)]
     format: Option<Format>,
     /// The character between the cells of CSV [default: a comma]
@@ -51,7 +51,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let session = args.client.open()?;
     let screen = &session.screen;
     let path = args.output.as_deref().filter(|path| path.as_os_str() != "-");
-    let format = args.format.or(path.and_then(Format::of_path)).unwrap_or(Format::JsonLines);
+    let format = args.format.map_or_else(|| implied_format(path), Ok)?;
     if format == Format::JsonLines && (args.bom || args.delimiter.is_some()) {
         return Err(CliError::usage("--bom and --delimiter need --format csv"));
     }
@@ -86,4 +86,15 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         }
         None => Ok(()),
     }
+}
+
+/// Fails for a name such as `a.xlsx`, which promises what the file wouldn't be.
+fn implied_format(path: Option<&Path>) -> Result<Format, CliError> {
+    let Some(path) = path.filter(|path| path.extension().is_some()) else {
+        return Ok(Format::JsonLines);
+    };
+    Format::of_path(path).ok_or_else(|| {
+        CliError::usage(format!("the name {} has no format that Stead writes", path.display()))
+            .hint("end it with .csv, .tsv or .jsonl, which .gz may follow; or pass --format")
+    })
 }

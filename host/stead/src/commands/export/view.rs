@@ -56,15 +56,18 @@ pub async fn export(
     writer: &mut RowWriter,
 ) -> Result<(), CliError> {
     let view = View { session, name, retries, allows_incomplete: flags.allow_incomplete };
-    let rows = match (&flags.sql, &flags.page_by) {
-        (Some(sql), Some(key)) => return view.write_pages(sql, key, writer).await,
-        (Some(sql), None) => view.select(sql, None).await,
-        (None, _) => view.query(flags.query.as_deref().unwrap_or_default(), &flags.param).await,
+    let Some(sql) = &flags.sql else {
+        let rows = view.query(flags.query.as_deref().unwrap_or_default(), &flags.param).await;
+        return writer.write(&rows.map_err(with_advice_on_pages)?);
     };
-    writer.write(&rows.map_err(|error| match is_too_large(&error) {
-        true => error.hint("--sql with --page-by COLUMN exports any number of rows"),
-        false => error,
-    })?)
+    match &flags.page_by {
+        Some(key) => view.write_pages(sql, key, writer).await?,
+        None => writer.write(&view.select(sql, None).await.map_err(with_advice_on_pages)?)?,
+    }
+    if writer.is_table() && writer.count() == 0 {
+        view.write_header(sql, writer).await?;
+    }
+    Ok(())
 }
 
 struct View<'a> {
@@ -111,6 +114,17 @@ impl View<'_> {
         }
     }
 
+    /// Only rows have the names of the columns, so this selects a row of nulls.
+    async fn write_header(&self, sql: &str, writer: &mut RowWriter) -> Result<(), CliError> {
+        let sql = format!("select page.* from (select 1) left join {} on false", subquery(sql));
+        let row = match self.select(&sql, None).await {
+            // Not every statement can be a subquery.
+            Err(error) if error.problem_code() == Some("query-refused") => return Ok(()),
+            rows => rows?.pop().unwrap_or_default(),
+        };
+        writer.write_header(row.0.into_iter().map(|(name, _)| name).collect())
+    }
+
     async fn select(
         &self,
         sql: &str,
@@ -155,12 +169,23 @@ fn is_too_large(error: &CliError) -> bool {
     error.problem_code() == Some("result-too-large")
 }
 
-/// With `binary`, keys are equal only if their JSON is. The line break ends a comment in `sql`.
+fn with_advice_on_pages(error: CliError) -> CliError {
+    match is_too_large(&error) {
+        true => error.hint("--sql with --page-by COLUMN exports any number of rows"),
+        false => error,
+    }
+}
+
+/// The line break ends a comment in `sql`.
+fn subquery(sql: &str) -> String {
+    format!("({}\n) as page", sql.trim_end().trim_end_matches(';'))
+}
+
+/// With `binary`, keys are equal only if their JSON is.
 fn page_statement(sql: &str, key: &str, has_first: bool, limit: usize) -> String {
-    let sql = sql.trim_end().trim_end_matches(';');
     let key = format!("page.\"{}\" collate binary", key.replace('"', "\"\""));
     let condition = if has_first { format!("where {key} >= :{FIRST_KEY}") } else { String::new() };
-    format!("select * from ({sql}\n) as page {condition} order by {key} limit {limit}")
+    format!("select * from {} {condition} order by {key} limit {limit}", subquery(sql))
 }
 
 /// The key of the last row. Fails unless each row has a key of its own, because pages could then lose or repeat rows.
