@@ -11,6 +11,7 @@ mod cluster_nodes;
 pub mod collections;
 pub mod completions;
 pub mod config;
+pub mod connect;
 pub mod dead_letters;
 pub mod deploy;
 pub mod dev;
