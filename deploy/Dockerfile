@@ -12,16 +12,24 @@
 # Both stages have the same version of Debian, and so of the C library.
 
 FROM rust:1.95-slim-bookworm AS build
+# For librdkafka and OpenSSL in stead-connect. Debian keeps only the newest version of a package.
+# hadolint ignore=DL3008
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends cmake g++ make perl \
+    && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
 # The first build takes minutes, mostly for wasmtime.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
     cargo build --profile dist --locked --package stead --bin stead \
-    && cp target/dist/stead /stead
+    && cargo build --profile dist --locked --package stead-connect --features vendored \
+    && cp target/dist/stead target/dist/stead-connect /
 
 FROM debian:bookworm-slim
-COPY --from=build --chmod=0755 /stead /usr/local/bin/stead
+COPY --from=build --chmod=0755 /stead /stead-connect /usr/local/bin/
+# librdkafka has no certificate authorities of its own.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # A new volume inherits the owner of this directory.
 RUN install --directory --owner=65532 --group=65532 --mode=0700 /data
 USER 65532:65532

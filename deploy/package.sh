@@ -4,8 +4,8 @@
 #     bash deploy/package.sh [OPTION...] [PART...]
 #
 # Parts (default: all):
-#     tarball   the program, which is static on Linux
-#     deb       the program and its systemd unit; only for Linux
+#     tarball   the program stead; on Linux also stead-connect, and both are static
+#     deb       the programs and a systemd unit; only for Linux
 #     image     a container image; only for Linux
 #     sdks      an npm tarball, a wheel, and two crates
 #
@@ -14,7 +14,7 @@
 #     --profile dist|release|dev                       Cargo's profile; default: dist
 #     --output DIRECTORY                               default: target/packages
 #
-# STEAD_BINARY names a program to package instead of building one.
+# STEAD_BINARY names a program to package instead of building one. For Linux, stead-connect must be beside it.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 packaging=$root/deploy/packaging
@@ -45,6 +45,8 @@ parse_arguments() {
         macos-arm64) triple=aarch64-apple-darwin header='^cffaedfe0c000001' possible=(tarball sdks) ;;
         *) fail "unknown platform $platform; choose linux-amd64, linux-arm64 or macos-arm64" 2 ;;
     esac
+    names=(stead)
+    [ "$platform" = macos-arm64 ] || names+=(stead-connect)
     [[ $profile =~ ^(dist|release|dev)$ ]] || fail "unknown profile $profile; choose dist, release or dev" 2
     [ ${#parts[@]} -gt 0 ] || parts=("${possible[@]}")
     for part in "${parts[@]}"; do
@@ -52,9 +54,9 @@ parse_arguments() {
     done
 }
 
-# Sets `program`, and `runtime_licenses` to the licenses of what the linker adds.
-build_program() {
-    local tools=$target/packaging-tools linker_flags=()
+# Sets `programs`, and `runtime_licenses` to the licenses of what the linker adds.
+build_programs() {
+    local tools=$target/packaging-tools linker_flags=() name features
     if ! cmp --silent "$packaging/requirements.txt" "$tools/requirements.txt"; then
         python3 -m venv --clear "$tools"
         "$tools/bin/pip" install --quiet --disable-pip-version-check --requirement "$packaging/requirements.txt"
@@ -64,23 +66,40 @@ build_program() {
     if [ "$platform" = macos-arm64 ]; then
         linker_flags=(-C "link-arg=-F$packaging/macos")
     else
+        for name in cmake make perl; do need $name "it; librdkafka and OpenSSL are built with it"; done
         runtime_licenses=("$tools"/lib/python*/site-packages/ziglang/lib/libc/musl/COPYRIGHT)
     fi
-    # C compilers read the time. With that of each commit, Cargo would build most crates again.
-    PATH=$tools/bin:$PATH SOURCE_DATE_EPOCH=0 cargo-zigbuild rustc --locked --package stead --bin stead \
-        --profile "$profile" --target "$triple" -- "${linker_flags[@]}"
-    program=$target/$triple/${profile/dev/debug}/stead
+    # One build for each program. Otherwise the libraries of stead would get the features that the connectors ask for.
+    for name in "${names[@]}"; do
+        features=()
+        [ "$name" = stead ] || features=(--features vendored)
+        # C compilers read the time. With that of each commit, Cargo would build most crates again.
+        PATH=$tools/bin:$PATH SOURCE_DATE_EPOCH=0 cargo-zigbuild rustc --locked --package "$name" --bin "$name" \
+            "${features[@]}" --profile "$profile" --target "$triple" -- "${linker_flags[@]}"
+        programs+=("$target/$triple/${profile/dev/debug}/$name")
+    done
 }
 
 check_program() {
-    [ -f "$program" ] || fail "$program is not a file"
-    [[ $(od -An -tx1 -N20 "$program" | tr -d ' \n') =~ $header ]] ||
-        fail "$program is not a program for $platform; see --platform"
+    [ -f "$1" ] || fail "$1 is not a file"
+    [[ $(od -An -tx1 -N20 "$1" | tr -d ' \n') =~ $header ]] || fail "$1 is not a program for $platform; see --platform"
+}
+
+install_programs() {
+    local index
+    for index in "${!names[@]}"; do install -D -m 755 "${programs[index]}" "$1/${names[index]}"; done
+}
+
+# The libraries that dynamically linked programs need, for the field Depends.
+library_packages() {
+    { ldd "${programs[@]}" 2>/dev/null || true; } |
+        sed -nE 's/^\s*lib(c|ssl)\.so\.([0-9]+) .*/, lib\1\2/p; s/^\s*libgcc_s\.so.*/, libgcc-s1/p; s/^\s*libz\.so.*/, zlib1g/p' |
+        sort -u | tr -d '\n'
 }
 
 make_tarball() {
     local name=stead-$version-$platform
-    install -D -m 755 "$program" "$stage/$name/stead"
+    install_programs "$stage/$name"
     install -m 644 -t "$stage/$name" "${documents[@]}"
     [ "$platform" = macos-arm64 ] || install -D -m 644 -t "$stage/$name/systemd" deploy/systemd/*
     tar --create --directory "$stage" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$name" |
@@ -90,7 +109,7 @@ make_tarball() {
 make_deb() {
     local tree=$stage/deb architecture=${platform#linux-} depends=passwd
     local unit=$tree/lib/systemd/system/stead.service
-    install -D -m 755 "$program" "$tree/usr/bin/stead"
+    install_programs "$tree/usr/bin"
     install -D -m 644 -t "$tree/etc/stead" "$packaging/debian/stead.toml"
     install -D -m 644 deploy/systemd/stead.toml "$tree/usr/share/doc/stead/examples/cluster.toml"
     install -m 644 -t "$tree/usr/share/doc/stead" "${documents[@]}"
@@ -98,7 +117,7 @@ make_deb() {
     mkdir -p "${unit%/*}"
     # The lines before the first section are about an installation by hand.
     sed -n 's#/usr/local/bin/stead#/usr/bin/stead#; /^\[Unit\]/,$p' deploy/systemd/stead.service >"$unit"
-    if ldd "$program" >/dev/null 2>&1; then depends+=", libc6, libgcc-s1"; fi
+    depends+=$(library_packages)
     install -D -m 755 -t "$tree/DEBIAN" "$packaging"/debian/{postinst,prerm,postrm}
     echo /etc/stead/stead.toml >"$tree/DEBIAN/conffiles"
     (cd "$tree" && find lib usr -type f | sort | xargs md5sum >DEBIAN/md5sums)
@@ -108,8 +127,18 @@ make_deb() {
 }
 
 make_image() {
-    python3 "$packaging/oci_image.py" "$program" "$results/stead-$version-$platform.oci.tar" \
-        --tag "stead:$version" "${documents[@]/#/--document=}"
+    # Not the certificates of this machine, which may include a company's own.
+    local certificates=$target/packaging-certificates
+    if ! cmp --silent "$packaging/certificates.txt" "$certificates/certificates.txt"; then
+        rm -rf "$certificates"
+        python3 -m pip install --quiet --disable-pip-version-check --root-user-action ignore --target "$certificates" \
+            --requirement "$packaging/certificates.txt"
+        cp "$packaging/certificates.txt" "$certificates"
+    fi
+    cp "$(find "$certificates" -name LICENSE)" "$stage/CERTIFICATES-LICENSE"
+    python3 "$packaging/oci_image.py" "${programs[0]}" "$results/stead-$version-$platform.oci.tar" \
+        --tag "stead:$version" --connect "${programs[1]}" --certificates "$certificates/certifi/cacert.pem" \
+        "${documents[@]/#/--document=}" --document "$stage/CERTIFICATES-LICENSE"
 }
 
 make_sdks() {
@@ -130,7 +159,11 @@ need python3 "Python 3.11 or later, with venv and pip"
 if wants deb; then need dpkg-deb "dpkg, or leave out the part deb"; fi
 if wants sdks; then need npm "Node.js with npm, or leave out the part sdks"; fi
 output=$(realpath -m "$output")
-program=${STEAD_BINARY:+$(realpath -m "$STEAD_BINARY")}
+programs=()
+if [ -n "${STEAD_BINARY:-}" ]; then
+    programs=("$(realpath -m "$STEAD_BINARY")")
+    for name in "${names[@]:1}"; do programs+=("${programs[0]%/*}/$name"); done
+fi
 target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
 cd "$root"
 umask 022
@@ -139,7 +172,7 @@ SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || 
 export SOURCE_DATE_EPOCH
 version=$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"/\1/p' Cargo.toml)
 compression=1
-if [ -z "$program" ] && [ "$profile" != dev ]; then compression=9; fi
+if [ ${#programs[@]} = 0 ] && [ "$profile" != dev ]; then compression=9; fi
 
 # Nothing reaches the output directory unless all parts succeed.
 stage=$(mktemp -d)
@@ -149,9 +182,10 @@ mkdir -p "$results" "$output"
 
 if wants tarball || wants deb || wants image; then
     runtime_licenses=()
-    [ -n "$program" ] || build_program
-    check_program
-    python3 "$packaging/third_party_licenses.py" "$triple" "${runtime_licenses[@]}" >"$stage/THIRD-PARTY-LICENSES"
+    [ ${#programs[@]} -gt 0 ] || build_programs
+    for program in "${programs[@]}"; do check_program "$program"; done
+    python3 "$packaging/third_party_licenses.py" "$triple" "${names[@]/#/--program=}" \
+        "${runtime_licenses[@]/#/--license=}" >"$stage/THIRD-PARTY-LICENSES"
     documents=(LICENSE "$stage/THIRD-PARTY-LICENSES")
 fi
 if wants tarball; then make_tarball; fi

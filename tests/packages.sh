@@ -9,7 +9,8 @@
 #     git      `cargo install --git` from a local URL; builds the program, with the flags in STEAD_INSTALL_FLAGS
 #     arm64    the tarball for Linux on arm64, under qemu-user
 #
-# STEAD_PACKAGES names the output of deploy/package.sh. Without it, STEAD_BINARY or target/debug/stead is packaged.
+# STEAD_PACKAGES names the output of deploy/package.sh. Without it, STEAD_BINARY or target/debug/stead is packaged,
+# with the stead-connect beside it.
 # STEAD_LANGUAGE chooses the entity's language (default: c). The entity is built without a network.
 set -euo pipefail
 checkout=$(cd "$(dirname "$0")/.." && pwd)

@@ -24,6 +24,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 DOCKERFILE = Path(__file__).resolve().parents[1] / "Dockerfile"
+CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 ARCHITECTURES = {62: "amd64", 183: "arm64"}
 """OCI's names for the values of `e_machine` in an ELF header."""
 PT_INTERP = 3
@@ -128,10 +129,16 @@ def dockerfile_settings(text: str) -> Json:
     return settings
 
 
-def write_stead_image(program: Path, output: Path, tag: str, documents: list[Path]) -> None:
-    """Writes the image of a node. It needs no file of certificate authorities: the program has Mozilla's."""
+def write_stead_image(
+    program: Path, output: Path, tag: str, documents: list[Path], connect: Path | None, certificates: Path | None
+) -> None:
+    """Writes the image of a node. Only librdkafka needs `certificates`: the programs have Mozilla's."""
     settings = dockerfile_settings(DOCKERFILE.read_text())
     architecture, entries = program_entries(program, settings["Entrypoint"][0])
+    if connect:
+        entries |= program_entries(connect, settings["Entrypoint"][0] + "-connect")[1]
+    if certificates:
+        entries[CERTIFICATES] = Entry(certificates.read_bytes(), 0o644)
     user = int(settings["User"].partition(":")[0])
     # A new volume inherits the owner of its directory.
     entries |= {volume: Entry(mode=0o700, owner=user) for volume in settings["Volumes"]}
@@ -187,9 +194,18 @@ def main() -> None:
     parser.add_argument("output", type=Path, help="the archive to write")
     parser.add_argument("--tag", required=True, help="NAME:VERSION of the image")
     parser.add_argument("--document", type=Path, action="append", default=[], help="a file for /usr/share/doc/stead")
+    parser.add_argument("--connect", type=Path, help="the program stead-connect, for the same architecture")
+    parser.add_argument("--certificates", type=Path, help=f"a file for {CERTIFICATES}")
     arguments = parser.parse_args()
     try:
-        write_stead_image(arguments.program, arguments.output, arguments.tag, arguments.document)
+        write_stead_image(
+            arguments.program,
+            arguments.output,
+            arguments.tag,
+            arguments.document,
+            arguments.connect,
+            arguments.certificates,
+        )
     except (ImageError, OSError) as error:
         sys.exit(f"error: {error}")
 

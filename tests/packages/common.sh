@@ -59,6 +59,31 @@ use_program() {
     stop_node
 }
 
+# `use_connector DIRECTORY COMMAND...` writes a topic of the running node to a Parquet file. The command gets the connector's file.
+use_connector() {
+    local directory=$1 connector
+    shift
+    printf 'type = "clicks"\npublic-events = ["published"]\n' >clicks.toml
+    stead deploy --topic clicks --manifest clicks.toml
+    echo '{"page": "/"}' | stead import - --format jsonl --topic clicks
+    cat >"$directory/sink.toml" <<END
+name = "clicks"
+stead.url = "http://127.0.0.1:8080"
+from.stead = { type = "clicks", start = "beginning" }
+to.parquet = { location = "lake", file-age = "0s" }
+END
+    "$@" sink.toml &
+    connector=$!
+    for _ in $(seq 600); do
+        if compgen -G "$directory/lake/data/*.parquet"; then break; fi
+        kill -0 "$connector"
+        sleep 0.1
+    done
+    grep --quiet '"rows":1,' "$directory"/lake/_manifests/*.json
+    kill "$connector"
+    wait "$connector"
+}
+
 # `unpack_tarball ARCHITECTURE` puts its program first in PATH.
 unpack_tarball() {
     mkdir unpacked

@@ -24,6 +24,7 @@ package=$(echo "$packages"/stead_*_"$architecture".deb)
 unit=/lib/systemd/system/stead.service
 dpkg --install "$package"
 [ "$(command -v stead)" -ef /usr/bin/stead ]
+[ "$(/usr/bin/stead-connect --version)" = "$(stead --version | sed 's/^stead/&-connect/')" ]
 [ -z "$(dpkg --verify stead | grep -v /usr/share/doc || true)" ]
 [ -z "$(find /etc/systemd -name stead.service)" ]
 if command -v systemd-analyze; then systemd-analyze verify --man=no $unit; fi
@@ -58,5 +59,6 @@ grep --quiet '# edited' /etc/stead/stead.toml
 dpkg --purge stead
 grep --quiet '^stop stead.service$' systemctl.log
 [ ! -e /usr/bin/stead ]
+[ ! -e /usr/bin/stead-connect ]
 [ ! -e /etc/stead/stead.toml ]
 [ -n "$(ls /var/lib/stead)" ]

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# A node runs in the image's files, with the image's settings and a read-only root.
+# A node and a connector run in the image's files, with the image's settings and a read-only root.
 # shellcheck source=tests/packages/common.sh
 source "$(dirname "$0")/common.sh"
+sed -n '/connector.toml: |/,$s/^    //p' "$checkout/deploy/kubernetes/connector/settings.yaml" >example.toml
 hide_checkout
 
 mkdir layout root
@@ -19,6 +20,7 @@ layer=$(blob "$manifest" '.layers[0]')
 
 # What a container runtime does.
 tar --extract --file "$layer" --directory root --numeric-owner
+grep --quiet 'ISRG Root X1' root/etc/ssl/certs/ca-certificates.crt
 mkdir root/proc root/dev
 touch root/dev/{null,urandom}
 mount --bind root root
@@ -33,14 +35,29 @@ use_image() {
     [ "$user" = 65532:65532 ]
     mapfile -t variables < <(jq --raw-output '.config.Env[]' "$config")
     mapfile -t command < <(jq --raw-output '.config | .Entrypoint[], .Cmd[]' "$config")
-    env --ignore-environment "${variables[@]}" "$(command -v unshare)" --root root \
-        --wd "$(jq --raw-output .config.WorkingDir "$config")" --setuid "${user%:*}" --setgid "${user#*:}" "${command[@]}" &
+    container=(env --ignore-environment "${variables[@]}" "$(command -v unshare)" --root root
+        --wd "$(jq --raw-output .config.WorkingDir "$config")" --setuid "${user%:*}" --setgid "${user#*:}")
+    "${container[@]}" "${command[@]}" &
     node=$!
     wait_for_node
     first_steps
     # The ingress listens on all addresses.
     [ "$(curl --fail --silent 127.0.0.2:8080/entities/counter/a/value)" = 5 ]
+    use_connector root/data "${container[@]}" "${command[0]}" connect
+    check_kubernetes_example
     stop_node
+}
+
+# The example's file is valid, and librdkafka has TLS, SCRAM and certificate authorities. Only the broker is missing.
+check_kubernetes_example() {
+    echo password >root/data/kafka-password
+    stead deploy --topic unusable
+    sed -E '1i timeout = "2s"
+        s#(stead|kafka):([0-9]+)#127.0.0.1:\2#; s#/secrets/#/data/#; s#"account"#"counter"#; s#"deposit"#"increment"#; s#amount#by#g' \
+        example.toml >root/data/example.toml
+    if "${container[@]}" "${command[0]}-connect" example.toml --check >example.log 2>&1; then return 1; fi
+    cat example.log
+    grep --quiet '127.0.0.1:9093.*Connection refused' example.log
 }
 export config
 PATH=$PWD/root/usr/local/bin:$PATH
