@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator
 
 import chart
+import connector
 import image
 import mistakes
 import rules
@@ -19,13 +20,14 @@ from variant import Variant, files, read
 VARIANTS = ("deployment", "statefulset")
 # Overlays of a variant. Each has values for the chart in deploy/helm/examples.
 OVERLAYS = ("regions", "primary", "standby")
+CONNECTOR = "connector"
 # Fields in which the pods of the variants may differ.
 OWN_FIELDS = {"STEAD_CLUSTER_GRACE", "STEAD_CLUSTER_HANDOVER", "matchLabelKeys", "ephemeral-storage", "volumes"}
 
 
 def check_rules(variant: Variant) -> list[str]:
     found = []
-    for rule in rules.RULES:
+    for rule in connector.RULES if variant.name == CONNECTOR else rules.RULES:
         try:
             found += [f"{variant.name}: {wrong}" for wrong in rule(variant)]
         except (KeyError, IndexError, ValueError) as error:
@@ -51,7 +53,7 @@ def without_own_fields(value):
 
 def check_manifests(variants: list[Variant]):
     directory = ROOT / "deploy/kubernetes"
-    listed = {path for variant in VARIANTS + OVERLAYS for path in files(directory / variant)}
+    listed = {path for variant in (*VARIANTS, *OVERLAYS, CONNECTOR) for path in files(directory / variant)}
     existing = {path for path in directory.rglob("*.y*ml") if path.name != "kustomization.yaml"}
     for path in sorted(existing - listed):
         yield f"{path.relative_to(ROOT)} is in no kustomization"
@@ -101,11 +103,14 @@ def main() -> int:
     variants = [Variant.load(name) for name in VARIANTS]
     regions, primary, _ = overlays = [Variant.load(name) for name in OVERLAYS]
     wrong = [*check_manifests(variants), *check_chart(variants), *check_overlays(overlays), *image.wrong(), *unit.wrong()]
+    example = Variant.load(CONNECTOR)
+    wrong += check_rules(example)
     # Mistakes are planted only into correct files.
     wrong = wrong or [
         *plant_mistakes(variants, mistakes.MISTAKES),
         *plant_mistakes([regions], mistakes.REGION_MISTAKES),
         *plant_mistakes([primary], mistakes.STANDBY_MISTAKES),
+        *plant_mistakes([example], connector.MISTAKES),
         *image.mistakes_missed(),
         *unit.mistakes_missed(),
     ]
