@@ -78,6 +78,8 @@ class DirectoryDriver(Driver):
 
     def client_rate(self, direction: Direction, stream: Stream, records: Sequence[Record]) -> float:
         self.files.create_dir(f"{self.root}/{stream.name}")
+        # The first conversion loads further modules.
+        pyarrow.Table.from_pylist(list(records[:1]))
         start = time.monotonic()
         for first in range(0, len(records), CLIENT_ROWS_PER_FILE):
             rows = [record | {"data": json.dumps(record)} for record in records[first : first + CLIENT_ROWS_PER_FILE]]
