@@ -9,6 +9,7 @@ import importlib.metadata
 import io
 import itertools
 import json
+import time
 import zipfile
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
@@ -21,10 +22,11 @@ from connectors.process import Process
 from connectors.proxy import Proxy
 from connectors.records import Guarantee, Record, Stream, check_delivery
 from connectors.stead import Stead, build_guest, program
-from connectors.waiting import require
+from connectors.waiting import POLL_INTERVAL_MAX_S, require
 
 FLIGHTS = 336_776
-FLIGHTS_SHORT = 6_000
+# Each half is larger than a batch, so that the interruption leaves rows on both sides.
+FLIGHTS_SHORT = 10_000
 TEXTS = ("time_hour", "carrier", "tailnum", "origin", "dest")
 NUMBERS = ("serial", "flight", "dep_delay", "arr_delay", "air_time", "distance")
 FIELDS: dict[str, type] = {**dict.fromkeys(NUMBERS, int), **dict.fromkeys(TEXTS, str)}
@@ -44,7 +46,7 @@ def run(stead: Stead, source: Driver, sinks: list[Driver], is_long: bool) -> Ite
     source.produce(STREAMED, reference.records)
     with stead.connector(Direction.SOURCE, STREAMED, system_part, source.variables()) as connector:
         connector.start()
-        connector.wait_until("all flights are in Stead", lambda: stead.count(STREAMED) >= count)
+        wait_for_flights(connector, lambda: stead.count(STREAMED), count)
     yield f"through {source.name}: {reference.check(stead.read(STREAMED))}"
 
     for sink, stream in itertools.product(sinks, (IMPORTED, STREAMED)):
@@ -136,5 +138,12 @@ def held_from(stead: Stead, serial: int) -> Iterator[tuple[dict[str, str], Calla
 def send_out(stead: Stead, sink: Driver, stream: Stream, count: int) -> Iterable[Record]:
     with stead.connector(Direction.SINK, stream, sink.create(Direction.SINK, stream), sink.variables()) as connector:
         connector.start()
-        connector.wait_until(f"all flights are in {sink.name}", lambda: sink.count(stream) >= count)
+        wait_for_flights(connector, lambda: sink.count(stream), count)
     return sink.read(stream)
+
+
+def wait_for_flights(connector: Process, arrived: Callable[[], int], count: int) -> None:
+    """Waits for as long as there is progress."""
+    while (seen := arrived()) < count:
+        connector.wait_until(f"more than {seen} flights have arrived", lambda: arrived() > seen)
+        time.sleep(POLL_INTERVAL_MAX_S)
