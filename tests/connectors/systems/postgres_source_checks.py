@@ -115,6 +115,28 @@ def interrupted_copy_fits_the_stream(server: PostgresServer, stead: Stead) -> No
     server.administer("drop event trigger hold")
 
 
+def instance_frozen_in_its_first_start_stands_by(server: PostgresServer, stead: Stead) -> None:
+    """It wakes up with the snapshot of a slot that another instance has replaced."""
+    stream = new_table(server, stead, "raced", "(key text primary key)")
+    part = server.source_part(stream, {})
+    first, second = (stead.connector(Direction.SOURCE, stream, part, timeout_s=4) for _ in range(2))
+    with first, second:
+        with server.connect() as running:
+            running.execute("begin; insert into raced values ('a')")
+            first.start()
+            waiting = "select from pg_locks where locktype = 'transactionid' and not granted"
+            first.wait_until("the new slot waits for the transaction", lambda: server.sql(waiting))
+            first.freeze()
+        server.sql("insert into raced values ('b')")
+        second.start()
+        require_records(stead, second, stream, [{"key": key} for key in "ab"])
+        first.thaw()
+        wait_for_log(first, "is active for PID")
+        second.kill()
+        server.sql("insert into raced values ('c')")
+        require_records(stead, first, stream, [{"key": key} for key in "abc"])
+
+
 def copy_and_large_transaction_continue_after_a_kill(server: PostgresServer, stead: Stead) -> None:
     stream = new_table(server, stead, "large")
     sent = list(numbered(0, 2 * LARGE + 1))
@@ -201,10 +223,13 @@ def unchanged_large_value_and_truncate_are_never_silent(server: PostgresServer, 
         start_streaming(server, connector, stream)
         server.sql(f"insert into toasted values ('a', 1, '{text}'); update toasted set version = 2")
         server.sql("alter table toasted replica identity full; update toasted set version = 3")
+        server.sql("alter table toasted alter text set storage extended")
+        server.sql(f"insert into toasted values ('huge', 1, repeat('x', {65 << 20}))")
         server.sql("truncate toasted; insert into toasted values ('a', 4, null)")
         versions = [(1, text), (3, text), (4, None)]
         require_records(stead, connector, stream, [{"key": "a", "version": n, "text": t} for n, t in versions])
-        require_dead_letters(stead, connector, "toastedrefused", ["unchanged value of `text`", "was truncated"])
+        reasons = ["unchanged value of `text`", "more than 64 MiB", "was truncated"]
+        require_dead_letters(stead, connector, "toastedrefused", reasons)
 
 
 def partitions_changed_keys_and_new_columns_arrive(server: PostgresServer, stead: Stead) -> None:
@@ -260,6 +285,10 @@ def lost_slot_or_publication_ends_the_connector(server: PostgresServer, stead: S
         require_records(stead, connector, stream, [{"key": key} for key in "aab"])
         server.sql("insert into gaps values ('c'); alter publication stead_gaps drop table gaps")
         require_exit(connector, "does not have the table")
+        server.administer("alter system set max_slot_wal_keep_size = 0", "select pg_reload_conf()")
+        server.administer(*["select pg_switch_wal()", "checkpoint"] * 3)
+        server.administer("alter system reset max_slot_wal_keep_size", "select pg_reload_conf()")
+        require_check(connector, False, "was invalidated")
 
 
 def idle_source_frees_the_wal_and_lets_the_server_stop(server: PostgresServer, stead: Stead) -> None:
@@ -282,6 +311,7 @@ def idle_source_frees_the_wal_and_lets_the_server_stop(server: PostgresServer, s
 
 CHECKS = [
     interrupted_copy_fits_the_stream,
+    instance_frozen_in_its_first_start_stands_by,
     copy_and_large_transaction_continue_after_a_kill,
     transaction_that_commits_late_is_not_skipped,
     copy_and_stream_have_the_same_exact_values,

@@ -14,7 +14,7 @@ use super::{
     records::{Field, RecordBuilder},
 };
 use crate::{
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     source::{Chunk, Record},
     systems::postgres::database::Database,
 };
@@ -38,7 +38,9 @@ impl CopyReader {
     /// The columns of the copy of a table.
     pub async fn fields(&self, database: &Database, original: &Table) -> Result<Vec<Field>> {
         let sql = format!("select * from {}", self.table);
-        let statement = database.wait(database.client.prepare(&sql)).await?;
+        // The slot's previous owner may just have finished the copy, and dropped its table.
+        let statement =
+            database.wait(database.client.prepare(&sql)).await.map_err(Error::transient)?;
         let mut fields = Vec::new();
         for column in statement.columns().iter().skip(1) {
             let name = column.name().to_owned();
@@ -80,10 +82,7 @@ impl CopyReader {
             Ok(records)
         };
         // Another instance may have finished the copy, and dropped its table.
-        let records = database
-            .wait(read)
-            .await
-            .map_err(|error| Error { kind: ErrorKind::Transient, ..error })?;
+        let records = database.wait(read).await.map_err(Error::transient)?;
         self.request_rows = (2 * records.len()).clamp(1, Chunk::RECORDS_MAX);
         Ok(records)
     }

@@ -38,7 +38,9 @@ impl FirstStart {
         let (position, snapshot) = self.create_slot(&mut replication).await?;
         let database = session::database(&self.server).await?;
         let begin = "begin isolation level repeatable read; set transaction snapshot";
-        database.run(&format!("{begin} {}", escape_literal(&snapshot))).await?;
+        // The snapshot is gone if this instance was silent for the timeout.
+        let imported = database.run(&format!("{begin} {}", escape_literal(&snapshot))).await;
+        imported.map_err(Error::transient)?;
         database.run(&format!("select pg_advisory_xact_lock({})", self.copy_lock())).await?;
         let table = Table::find(&database, &self.subject.selection.table).await?;
         database.run(&self.subject.state.start_statement(table.id, position)).await?;
