@@ -96,6 +96,9 @@ public class Client {
                     .forEach((partition, offset) -> offsets.put(partition.partition(), offset.offset()));
                 return offsets;
             }
+            case "transactional_ids" -> {
+                return admin.listTransactions().all().get().stream().map(TransactionListing::transactionalId).toList();
+            }
             case "produce" -> {
                 return produce(topic, request);
             }

@@ -65,15 +65,15 @@ class KafkaDriver(Driver):
     def table(
         self,
         direction: Direction,
-        topic: str,
+        topic: str | Sequence[str],
         more: str = "",
         properties: Mapping[str, object] = {},
         listener: str = "OPEN",
     ) -> str:
         """The connector's table for Kafka, with further lines in `more`."""
         heading = "from.kafka" if direction is Direction.SOURCE else "to.kafka"
-        lines = [f"[{heading}]", f'brokers = "{self.broker.address_of(listener)}"', f'topic = "{topic}"']
-        lines += ['format = "json"', more, f"[{heading}.properties]"]
+        lines = [f"[{heading}]", f'brokers = "{self.broker.address_of(listener)}"', f"topic = {json.dumps(topic)}"]
+        lines += [more if "format =" in more else f'format = "json"\n{more}', f"[{heading}.properties]"]
         lines += [f'"{name}" = {json.dumps(value)}' for name, value in {**QUICK, **properties}.items()]
         return "\n".join(lines) + "\n"
 

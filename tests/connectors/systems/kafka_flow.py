@@ -47,8 +47,8 @@ class Flow:
         toml = "\n".join([top, stead, table])
         return self.stead.connector_from(f"{self.direction.value}-{self.name}", toml, variables)
 
-    def send(self, count: int, *, arrives: bool = True, **options: object) -> None:
-        records = list(numbered(self.serial, self.serial + count))
+    def send(self, count: int, *, arrives: bool = True, padding: int = 0, **options: object) -> None:
+        records = list(numbered(self.serial, self.serial + count, padding))
         self.serial += count
         self.expected += records if arrives else []
         if self.direction is Direction.SOURCE:

@@ -3,7 +3,15 @@
 from connectors.driver import Direction
 from connectors.stead import Stead
 from connectors.systems.kafka_driver import KafkaDriver
-from connectors.systems.kafka_flow import NOT_FOUND, UNAUTHORIZED, UNREACHABLE, USAGE, Flow, require_check
+from connectors.systems.kafka_flow import (
+    NOT_FOUND,
+    UNAUTHORIZED,
+    UNREACHABLE,
+    USAGE,
+    Flow,
+    require_check,
+    require_exit,
+)
 from connectors.systems.kafka_server import PLAIN_PASSWORD, PLAIN_USER
 from connectors.waiting import require
 
@@ -31,10 +39,13 @@ def tls_logins_and_documented_permissions_work(kafka: KafkaDriver, stead: Stead)
     source_permissions = [("topic", source.name, "read"), ("group", source.kafka_name, "read")]
     check_permissions(source, "SCRAM-SHA-256", source_permissions)
     sink_permissions = [
-        *(("topic", sink.name, permission) for permission in ("write", "describe_configs")),
+        ("topic", sink.name, "describe_configs"),
+        # `write` includes this permission.
+        ("topic", sink.name, "describe"),
         *(("topic", f"{sink.kafka_name}-cursor", each) for each in ("create", "read", "write", "describe_configs")),
         ("transactional_id", sink.kafka_name, "write"),
         ("group", sink.kafka_name, "describe"),
+        ("topic", sink.name, "write"),
     ]
     check_permissions(sink, "SCRAM-SHA-512", sink_permissions)
 
@@ -63,12 +74,19 @@ def check_passwords(flow: Flow) -> None:
 
 
 def check_permissions(flow: Flow, mechanism: str, permissions: list[tuple[str, str, str]]) -> None:
+    """Without the last permission, the connector must exit instead of retrying."""
     flow.kafka.call("add_user", mechanism=mechanism, user=flow.name, password=SCRAM_PASSWORD)
     flow.send(10)
     connector = flow.connector(login(flow, mechanism, flow.name, SCRAM_PASSWORD), listener="LOGIN")
     require_check(connector, UNAUTHORIZED, "Topic authorization failed")
-    for kind, name, permission in permissions:
+
+    def allow(kind: str, name: str, permission: str) -> None:
         flow.kafka.call("allow", user=flow.name, type=kind, name=name, permission=permission)
+
+    for each in permissions[:-1]:
+        allow(*each)
+    require_exit(connector, UNAUTHORIZED, "(?i)authorization failed")
+    allow(*permissions[-1])
     flow.deliver(connector)
 
 

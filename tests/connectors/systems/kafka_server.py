@@ -52,6 +52,8 @@ class Server(Process):
         self.ports = {name: free_port() for name in ("CONTROLLER", "OPEN", "MUTUAL", "LOGIN")}
         self.address = self.address_of("OPEN")
         self.is_secured = False
+        # Further settings for the next start.
+        self.overrides: dict[str, object] = {}
         super().__init__([*SMALL_JAVA, "-Xmx512m", QUIET, "kafka.Kafka", self.file], directory / "kafka.log")
 
     def address_of(self, listener: str) -> str:
@@ -74,7 +76,7 @@ class Server(Process):
             "controller.quorum.voters": f"1@{self.address_of('CONTROLLER')}",
             "log.dirs": self.directory / "data",
         }
-        return SETTINGS | own | (self.security() if self.is_secured else {})
+        return SETTINGS | own | (self.security() if self.is_secured else {}) | self.overrides
 
     def security(self) -> dict[str, object]:
         modules = "org.apache.kafka.common.security"

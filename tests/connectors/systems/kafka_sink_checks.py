@@ -69,6 +69,20 @@ def cursor_is_right_after_aborted_and_open_transactions(kafka: KafkaDriver, stea
         flow.wait_delivered(connector)
 
 
+def sink_writes_compressed_cloud_events_with_its_own_key(kafka: KafkaDriver, stead: Stead) -> None:
+    flow = Flow(kafka, stead, Direction.SINK, "wrapped")
+    flow.send(10)
+    more = 'format = "cloudevents"\nkey = "{@event}-{serial}"'
+    with flow.connector(more, {"compression.type": "zstd"}) as connector:
+        connector.start()
+        connector.wait_until("the events arrive", lambda: kafka.count(flow.stream) >= flow.serial)
+    messages = kafka.messages(flow.name)
+    found = {message.key: json.loads(message.value)["data"] for message in messages}
+    require(found == {f"published-{record['serial']}": record for record in flow.expected}, f"found {messages}")
+    types = {message.headers["content-type"] for message in messages}
+    require(types == {"application/cloudevents+json"}, f"the content types are {types}")
+
+
 def cursor_topic_with_retention_is_refused(kafka: KafkaDriver, stead: Stead) -> None:
     flow = Flow(kafka, stead, Direction.SINK, "forgetful")
     require_check(flow.connector(), 0, "will create the topic stead-forgetful-cursor")
@@ -80,5 +94,6 @@ def cursor_topic_with_retention_is_refused(kafka: KafkaDriver, stead: Stead) -> 
 CHECKS = [
     sink_partitions_like_java_and_refuses_oversized_records,
     cursor_is_right_after_aborted_and_open_transactions,
+    sink_writes_compressed_cloud_events_with_its_own_key,
     cursor_topic_with_retention_is_refused,
 ]

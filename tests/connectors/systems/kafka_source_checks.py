@@ -3,8 +3,9 @@
 import json
 import re
 
-from connectors.connector import Connector
+from connectors.connector import Connector, stead_part
 from connectors.driver import Direction
+from connectors.records import numbered
 from connectors.stead import Stead
 from connectors.systems.kafka_driver import KafkaDriver
 from connectors.systems.kafka_flow import FAILED, Flow, require_check, require_exit
@@ -60,6 +61,23 @@ def source_reads_compacted_topics_tombstones_and_headers(kafka: KafkaDriver, ste
     require(found == [(key, operation, f"t-{key}") for key, operation in operations.items()], f"found {found}")
 
 
+def source_tells_equal_offsets_of_two_topics_apart(kafka: KafkaDriver, stead: Stead) -> None:
+    """The records are CloudEvents."""
+    flow, topics = Flow(kafka, stead, Direction.SOURCE, "two", partitions=1), ["two", "two.further"]
+    kafka.create_topic(topics[1], 1)
+    envelope = {"specversion": "1.0", "id": "1", "source": "/test", "type": "test"}
+    head = stead_part(Direction.SOURCE, flow.stream, [stead.running().ingress], None)
+    table = kafka.table(Direction.SOURCE, topics, 'format = "cloudevents"')
+    with stead.connector_from("source-two", head + table) as connector:
+        connector.start()
+        for topic in topics:
+            # The same keys, so that both topics reach the same partitions of Stead.
+            records = [record | {"key": "k0"} for record in numbered(len(flow.expected), len(flow.expected) + 10)]
+            kafka.call("produce", topic=topic, records=[["", json.dumps(envelope | {"data": r})] for r in records])
+            flow.expected += records
+            flow.wait_delivered(connector)
+
+
 def instances_share_partitions_also_new_ones(kafka: KafkaDriver, stead: Stead) -> None:
     flow = Flow(kafka, stead, Direction.SOURCE, "shared", partitions=2)
 
@@ -86,18 +104,15 @@ def instances_share_partitions_also_new_ones(kafka: KafkaDriver, stead: Stead) -
 
 def source_rejoins_after_back_pressure_beyond_max_poll_interval(kafka: KafkaDriver, stead: Stead) -> None:
     flow = Flow(kafka, stead, Direction.SOURCE, "pressed")
-
-    def has_left() -> bool:
-        flow.send(20)
-        return not flow.members()
-
     with flow.connector(properties={"session.timeout.ms": 1500, "max.poll.interval.ms": 1500}) as connector:
         flow.send(10)
         connector.start()
         flow.wait_delivered(connector)
         stead.running().freeze()
         try:
-            connector.wait_until("the connector leaves the group", has_left)
+            # More than the connector reads ahead.
+            flow.send(120, padding=100_000)
+            connector.wait_until("the connector leaves the group", lambda: not flow.members())
         finally:
             stead.running().thaw()
         flow.wait_delivered(connector)
@@ -147,6 +162,7 @@ def lag(connector: Connector) -> float | None:
 CHECKS = [
     source_reads_all_codecs_and_only_committed_transactions,
     source_reads_compacted_topics_tombstones_and_headers,
+    source_tells_equal_offsets_of_two_topics_apart,
     instances_share_partitions_also_new_ones,
     source_rejoins_after_back_pressure_beyond_max_poll_interval,
     recreated_topic_is_read_from_its_beginning,

@@ -52,10 +52,10 @@ impl<T: 'static> ClientThread<T> {
         result.await.map_err(|_| panicked())?
     }
 
-    /// Waits until the thread has dropped the value.
-    pub async fn close(self) {
-        drop(self.calls);
-        _ = self.ended.await;
+    /// Waits until the thread has dropped the value. Later calls fail.
+    pub async fn close(&mut self) {
+        self.calls = mpsc::channel().0;
+        _ = (&mut self.ended).await;
     }
 }
 

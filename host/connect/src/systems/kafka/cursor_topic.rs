@@ -3,7 +3,7 @@
 //! The metadata of a consumer group's offsets could be part of a transaction too. But it holds only 4 KiB, and expires
 //! after a week without a commit. Compaction keeps the last cursor for ever.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rdkafka::{
     Message as _, Offset,
@@ -90,6 +90,7 @@ struct Reader<'a> {
     consumer: BaseConsumer<Diagnostics>,
     partition: Partition,
     key: &'a str,
+    timeout: Duration,
     deadline: Instant,
 }
 
@@ -110,14 +111,14 @@ impl<'a> Reader<'a> {
             consumer: settings.client(&own, settings.diagnostics())?,
             partition: (topic.name.clone(), PARTITION),
             key: &topic.key,
+            timeout: settings.timeout,
             deadline: Instant::now() + settings.timeout,
         })
     }
 
     /// The offset of the first open transaction, or else the partition's end.
     fn stable_end(&self) -> Result<i64> {
-        let timeout = self.deadline.saturating_duration_since(Instant::now());
-        let ends = list_offsets(&self.consumer, [&self.partition], Offset::End, timeout);
+        let ends = list_offsets(&self.consumer, [&self.partition], Offset::End, self.timeout);
         let ends = ends.map_err(|error| self.explain(&error))?;
         ends.get(&self.partition).copied().ok_or_else(|| self.no_response())
     }

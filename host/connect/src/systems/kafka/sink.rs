@@ -93,7 +93,7 @@ impl Sink for KafkaSink {
         Ok(Written::Stored)
     }
 
-    async fn close(self) -> Result<()> {
+    async fn close(mut self) -> Result<()> {
         self.writer.close().await;
         Ok(())
     }

@@ -20,6 +20,9 @@ use crate::{
     source::{Chunk, Lag, Source},
 };
 
+/// How long a source that has failed waits to leave its group.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The table `[from.kafka]`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
@@ -63,7 +66,12 @@ impl Source for KafkaSource {
     }
 
     async fn read(&mut self, wait: Duration) -> Result<Option<Chunk<Checkpoint>>> {
-        self.0.call(move |member| member.read(wait)).await
+        let chunk = self.0.call(move |member| member.read(wait)).await;
+        if chunk.as_ref().is_err_and(Error::is_fatal) {
+            // The operator can set the group's offsets only when its members have left.
+            _ = tokio::time::timeout(LEAVE_TIMEOUT, self.0.close()).await;
+        }
+        chunk
     }
 
     async fn commit(&mut self, mut checkpoints: Vec<Checkpoint>) -> Result<()> {
@@ -77,7 +85,7 @@ impl Source for KafkaSource {
     }
 
     /// Leaves the group, so that the other instances needn't wait for the session's timeout.
-    async fn close(self) -> Result<()> {
+    async fn close(mut self) -> Result<()> {
         self.0.close().await;
         Ok(())
     }

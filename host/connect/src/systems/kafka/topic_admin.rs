@@ -44,8 +44,8 @@ impl TopicAdmin {
     pub fn setting(&self, topic: &str, name: &str) -> Result<String> {
         let (diagnostics, action) =
             (self.client.inner().context(), format!("read {name} of the topic {topic}"));
-        let request =
-            self.client.describe_configs([&ResourceSpecifier::Topic(topic)], &self.options);
+        let specifier = ResourceSpecifier::Topic(topic);
+        let request = self.client.describe_configs([&specifier], &self.options);
         let resource = match block_on(request)
             .map_err(|error| diagnostics.explain(&action, &error))?
             .pop()

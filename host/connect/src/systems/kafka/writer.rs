@@ -19,7 +19,7 @@ use super::{
     settings::Settings,
     topic_admin::TopicAdmin,
 };
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// Bounds the framing of a batch with one record and its headers.
 const FRAMING_BYTES_MAX: usize = 160;
@@ -138,6 +138,13 @@ impl Writer {
 
     /// Writes all or nothing.
     pub fn write(&self, records: &[OutputRecord], cursor: &str) -> Result<()> {
+        self.transact(records, cursor).map_err(|error| match error.kind {
+            ErrorKind::Transient => self.transaction_error().unwrap_or(error),
+            ErrorKind::Fenced | ErrorKind::Fatal(_) => error,
+        })
+    }
+
+    fn transact(&self, records: &[OutputRecord], cursor: &str) -> Result<()> {
         let Destination { topic, cursors, settings, .. } = &self.destination;
         let deadline = Instant::now() + settings.timeout;
         self.producer
@@ -210,6 +217,13 @@ impl Writer {
         let error = self.fatal_error().unwrap_or_else(|| diagnostics.explain(action, error));
         diagnostics.fail(error.clone());
         diagnostics.check().err().unwrap_or(error)
+    }
+
+    /// Why the transaction has failed. Its records say only that they were purged, but the next call tells the cause.
+    fn transaction_error(&self) -> Option<Error> {
+        let error = self.producer.begin_transaction().err()?;
+        matches!(&error, KafkaError::Transaction(cause) if cause.txn_requires_abort())
+            .then(|| self.producer.context().explain("write", &error))
     }
 
     /// The event of a fatal error lacks the code that tells whether the producer was fenced.
