@@ -1,8 +1,8 @@
 //! A connector's value in a key-value bucket, replaced by compare-and-set.
 
 use async_nats::jetstream::{
-    kv::{self, Operation, Store, UpdateErrorKind},
-    stream::Stream,
+    kv::{Operation, Store, UpdateErrorKind},
+    stream::{self, DiscardPolicy, Stream},
 };
 use bytes::Bytes;
 
@@ -24,6 +24,11 @@ pub struct StoredValue {
 impl StoredValue {
     /// Returns `None` if the bucket does not exist.
     pub async fn find(connection: &Connection, bucket: &str, key: &str) -> Result<Option<Self>> {
+        if bucket.is_empty()
+            || !bucket.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+        {
+            return Err(Error::config("nats: `bucket` must consist of letters, digits, - and _"));
+        }
         let Some(stream) = connection.find_stream(&format!("KV_{bucket}")).await? else {
             return Ok(None);
         };
@@ -31,9 +36,7 @@ impl StoredValue {
             let message = format!("{connection}: the values of the bucket {bucket} expire");
             return Err(Error::config(message).hint("set `bucket` to a bucket without a TTL"));
         }
-        let action = format!("open the bucket {bucket}");
-        let store = connection.call(&action, connection.jetstream.get_key_value(bucket)).await?;
-        Ok(Some(Self { store, key: key.into(), revision: 0 }))
+        Self::of_existing_bucket(connection, bucket, key).await.map(Some)
     }
 
     /// Reads the value, and creates nothing.
@@ -54,14 +57,15 @@ impl StoredValue {
         if let Some(value) = Self::find(connection, bucket, key).await? {
             return Ok(value);
         }
-        let creation = connection.jetstream.create_key_value(kv::Config {
-            bucket: bucket.into(),
-            description: "The positions of Stead's connectors".into(),
-            max_bytes: BUCKET_BYTES_MAX,
-            num_replicas: stream.cached_info().config.num_replicas,
-            ..Default::default()
-        });
-        let store = connection.call(&format!("create the bucket {bucket}"), creation).await?;
+        let settings = bucket_settings(bucket, stream.cached_info().config.num_replicas);
+        let creation = connection.jetstream.create_stream(settings);
+        connection.call(&format!("create the bucket {bucket}"), creation).await?;
+        Self::of_existing_bucket(connection, bucket, key).await
+    }
+
+    async fn of_existing_bucket(connection: &Connection, bucket: &str, key: &str) -> Result<Self> {
+        let action = format!("open the bucket {bucket}");
+        let store = connection.call(&action, connection.jetstream.get_key_value(bucket)).await?;
         Ok(Self { store, key: key.into(), revision: 0 })
     }
 
@@ -93,5 +97,22 @@ impl StoredValue {
 impl std::fmt::Display for StoredValue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "the key {} of the bucket {}", self.key, self.store.name)
+    }
+}
+
+/// The stream of a bucket. The library's `create_key_value` can't read the account's state in NATS 2.9.
+fn bucket_settings(bucket: &str, num_replicas: usize) -> stream::Config {
+    stream::Config {
+        name: format!("KV_{bucket}"),
+        description: Some("The positions of Stead's connectors".into()),
+        subjects: vec![format!("$KV.{bucket}.>")],
+        max_messages_per_subject: 1,
+        max_bytes: BUCKET_BYTES_MAX,
+        discard: DiscardPolicy::New,
+        allow_direct: true,
+        allow_rollup: true,
+        deny_delete: true,
+        num_replicas,
+        ..Default::default()
     }
 }
