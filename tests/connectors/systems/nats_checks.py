@@ -1,6 +1,7 @@
 """Checks of the NATS connector: limits, recreated streams, subjects, and the duplicate window."""
 
 import json
+import shutil
 import time
 from collections.abc import Sequence
 
@@ -64,6 +65,13 @@ def wait_for_position(server: NatsServer, connector: Connector, stream: Stream, 
     connector.wait_until(f"the position is {sequence}", lambda: position() == sequence)
 
 
+def delete_position(server: NatsServer, stream: Stream) -> None:
+    async def delete(jetstream: JetStreamContext) -> None:
+        await (await jetstream.key_value("stead-connect")).delete(f"source.{stream.name}")
+
+    server.call(delete)
+
+
 def limits_that_pass_the_position_are_an_error(server: NatsServer, stead: Stead) -> None:
     stream = prepare(server, stead, "limited", max_msgs=10)
     produce(server, "limited.a", 0, 5)
@@ -79,11 +87,7 @@ def limits_that_pass_the_position_are_an_error(server: NatsServer, stead: Stead)
         connector.thaw()
         require_exit(connector, "has removed the messages 16 to 30")
         require(stead.count(stream) == len(kept), "the source has gone on after the gap")
-
-        async def delete_position(jetstream: JetStreamContext) -> None:
-            await (await jetstream.key_value("stead-connect")).delete("source.limited")
-
-        server.call(delete_position)
+        delete_position(server, stream)
         connector.start()
         require_in_stead(stead, connector, stream, kept + later[-10:])
 
@@ -123,6 +127,53 @@ def only_a_recreated_stream_is_read_again(server: NatsServer, stead: Stead) -> N
         require_in_stead(stead, connector, stream, records)
 
 
+def reused_sequences_are_no_duplicates(server: NatsServer, stead: Stead) -> None:
+    """After a power failure, a stream lacks its newest messages. The bucket may lack the newest position too."""
+    stream = prepare(server, stead, "rewound")
+    backup = server.store.with_name("backup")
+
+    def restore(pattern: str) -> None:
+        server.kill()
+        (directory,) = backup.glob(pattern)
+        shutil.rmtree(server.store / directory.relative_to(backup))
+        shutil.copytree(directory, server.store / directory.relative_to(backup))
+        server.start()
+
+    records = produce(server, "rewound.a", 0, 10)
+    with source(server, stead, stream) as connector:
+        connector.start()
+        require_in_stead(stead, connector, stream, records)
+        wait_for_position(server, connector, stream, 10)
+        server.stop()
+        shutil.copytree(server.store, backup)
+        server.start()
+        records += produce(server, "rewound.a", 10, 20)
+        wait_for_position(server, connector, stream, 20)
+        restore("jetstream")
+        records += produce(server, "rewound.a", 20, 25)
+        wait_for_position(server, connector, stream, 15)
+        check_delivery(records, stead.read(stream), Guarantee.ONCE)
+        restore("jetstream/*/streams/rewound")
+        records += produce(server, "rewound.a", 25, 35)
+        require_exit(connector, "has lost messages up to 15")
+        delete_position(server, stream)
+        connector.start()
+        require_in_stead(stead, connector, stream, records)
+
+
+def deleted_consumer_is_replaced_and_none_is_left(server: NatsServer, stead: Stead) -> None:
+    stream = prepare(server, stead, "consumed")
+    records = produce(server, "consumed.a", 0, 10)
+    with source(server, stead, stream) as connector:
+        connector.start()
+        require_in_stead(stead, connector, stream, records)
+        (consumer,) = server.call(lambda jetstream: jetstream.consumers_info("consumed"))
+        server.call(lambda jetstream: jetstream.delete_consumer("consumed", consumer.name))
+        require_in_stead(stead, connector, stream, records + produce(server, "consumed.a", 10, 20))
+        connector.stop()
+    require(server.state("consumed").consumer_count == 0, "the source has left a consumer")
+
+
 def check_names_unusable_settings(server: NatsServer, stead: Stead) -> None:
     stream = prepare(server, stead, "checked")
     server.add_stream("queue", retention=api.RetentionPolicy.WORK_QUEUE)
@@ -136,6 +187,7 @@ def check_names_unusable_settings(server: NatsServer, stead: Stead) -> None:
         ({"stream": "interest"}, "Interest retention"),
         ({"stream": "missing"}, 'has no stream "missing"'),
         ({"subject": "other.>"}, "has the subjects checked.>"),
+        ({"bucket": "a$"}, "`bucket` must consist of"),
         ({"subjetc": "a"}, "subjetc"),
     ]:
         part = table("from.nats", {"url": server.url, "stream": "checked", **keys})
@@ -190,6 +242,8 @@ CHECKS = [
     limits_that_pass_the_position_are_an_error,
     other_subjects_cause_no_gap,
     only_a_recreated_stream_is_read_again,
+    reused_sequences_are_no_duplicates,
+    deleted_consumer_is_replaced_and_none_is_left,
     check_names_unusable_settings,
     ids_stay_one_token_and_large_events_become_dead_letters,
     refused_message_is_not_overtaken,

@@ -21,10 +21,10 @@ T = TypeVar("T")
 class NatsServer(Process):
     def __init__(self, directory: Path, name: str, settings: str = "", **login: Any) -> None:
         """`login` has the options with which nats-py connects."""
-        self.port, self.login = free_port(), login
+        self.port, self.store, self.login = free_port(), directory / name, login
         self.url = f"nats://127.0.0.1:{self.port}"
         file = directory / f"{name}.conf"
-        file.write_text(f'listen: "127.0.0.1:{self.port}"\njetstream {{ store_dir: "{directory / name}" }}\n{settings}')
+        file.write_text(f'listen: "127.0.0.1:{self.port}"\njetstream {{ store_dir: "{self.store}" }}\n{settings}')
         program = shutil.which("nats-server") or "/usr/sbin/nats-server"
         super().__init__([program, "--config", file], directory / f"{name}.log")
 

@@ -2,6 +2,7 @@
 
 use async_nats::jetstream::stream::Info;
 use serde::{Deserialize, Serialize};
+use stead_model::ProducerSequence;
 
 /// Nanoseconds since 1970, by the server's clock.
 pub type TimeNs = i128;
@@ -18,6 +19,26 @@ pub struct Position {
     pub sequence: u64,
     /// No message up to `sequence` is newer.
     pub time_ns: TimeNs,
+    /// The newest time among the messages that the source has read. Unlike `time_ns`, it is the same in all instances.
+    pub read_time_ns: u64,
+}
+
+impl Position {
+    /// Moves to a message that the source has read, and returns the message's number for Stead.
+    ///
+    /// The time comes first, because a server that has lost its newest messages gives their sequences to new ones.
+    /// Stead would drop these as duplicates, and a position that was lost too could not tell.
+    pub fn read(&mut self, sequence: u64, time_ns: TimeNs) -> ProducerSequence {
+        self.skip_to(sequence, time_ns);
+        self.read_time_ns = self.read_time_ns.max(time_ns.try_into().unwrap_or(0));
+        ProducerSequence(self.read_time_ns, sequence)
+    }
+
+    /// Moves to a message of another subject.
+    pub fn skip_to(&mut self, sequence: u64, time_ns: TimeNs) {
+        // A server's clock can go back.
+        (self.sequence, self.time_ns) = (sequence, self.time_ns.max(time_ns));
+    }
 }
 
 /// What the server says about a stream.
@@ -54,6 +75,7 @@ impl StreamState {
             created_ns,
             sequence: state.last_sequence,
             time_ns: state.last_timestamp.unix_timestamp_nanos().max(0),
+            read_time_ns: 0,
         };
         let first_time_ns =
             (state.messages > 0).then(|| state.first_timestamp.unix_timestamp_nanos());
@@ -106,7 +128,22 @@ mod tests {
     use super::{Continuity::*, *};
 
     fn position() -> Position {
-        Position { stream: "S".into(), created_ns: 1, sequence: 10, time_ns: 100 }
+        Position { stream: "S".into(), created_ns: 1, sequence: 10, time_ns: 100, read_time_ns: 90 }
+    }
+
+    #[test]
+    fn numbers_rise_when_the_clock_goes_back() {
+        let mut position = position();
+        let numbers = [(11, 120), (12, 110), (13, 130)].map(|(n, time)| position.read(n, time));
+        let expected = [(120, 11), (120, 12), (130, 13)].map(|(time, n)| ProducerSequence(time, n));
+        assert_eq!(numbers, expected);
+    }
+
+    #[test]
+    fn skipped_messages_do_not_change_the_numbers() {
+        let mut idle = position();
+        idle.skip_to(11, 200);
+        assert_eq!(idle.read(12, 150), position().read(12, 150));
     }
 
     #[test]
@@ -136,7 +173,7 @@ mod tests {
 
     #[test]
     fn stored_form_is_stable() {
-        let json = r#"{"stream":"S","created-ns":1,"sequence":10,"time-ns":100}"#;
+        let json = r#"{"stream":"S","created-ns":1,"sequence":10,"time-ns":100,"read-time-ns":90}"#;
         assert_eq!(serde_json::to_string(&position()).unwrap(), json);
         assert_eq!(serde_json::from_str::<Position>(json).unwrap(), position());
     }

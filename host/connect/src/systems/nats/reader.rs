@@ -21,6 +21,8 @@ use crate::{error::Result, source::Chunk};
 
 /// How long a pull request waits for messages.
 const PULL_EXPIRY: Duration = Duration::from_secs(1);
+/// How long the first message of a chunk waits for more.
+const LINGER: Duration = Duration::from_millis(2);
 /// The server deletes the consumer of an instance that has not pulled for this long.
 const INACTIVE_THRESHOLD: Duration = Duration::from_secs(60);
 /// Room in a pull request for the subjects of its largest message.
@@ -103,7 +105,7 @@ impl Reader {
                 Err(_) => break,
             }
             if !deliveries.is_empty() {
-                until = Instant::now();
+                until = until.min(Instant::now() + LINGER);
             }
         }
         Ok(deliveries)

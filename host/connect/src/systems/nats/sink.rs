@@ -6,7 +6,8 @@ use async_nats::{
     HeaderMap, HeaderValue, header,
     jetstream::{
         context::{PublishError, PublishErrorKind},
-        stream::Stream,
+        publish::PublishAck,
+        stream::{RetentionPolicy, Stream},
     },
 };
 use async_trait::async_trait;
@@ -161,9 +162,21 @@ impl NatsSink {
             acknowledgements.push(connection.call("publish", sending).await?);
         }
         for acknowledgement in acknowledgements {
-            connection.watch(acknowledgement).await?.map_err(|error| self.publish_error(&error))?;
+            let acknowledgement = connection.watch(acknowledgement).await?;
+            self.require_stored(&acknowledgement.map_err(|error| self.publish_error(&error))?)?;
         }
         Ok(())
+    }
+
+    /// An older cluster answers with the sequence 0 while it still replicates the first copy, which can
+    /// fail. A stream with interest retention does so for a message that nobody wants.
+    fn require_stored(&self, acknowledgement: &PublishAck) -> Result<()> {
+        let settings = &self.stream.cached_info().config;
+        if acknowledgement.sequence > 0 || settings.retention == RetentionPolicy::Interest {
+            return Ok(());
+        }
+        let action = format!("publish to the stream {}", settings.name);
+        Err(self.connection.error(action, "an earlier copy of a message is not stored yet"))
     }
 
     fn publish_error(&self, error: &PublishError) -> Error {

@@ -1,4 +1,4 @@
-//! The source: a stream's sequence is the producer's number.
+//! The source: a message's time and stream sequence are the producer's number.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,7 +9,7 @@ use async_nats::jetstream::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use serde::Deserialize;
-use stead_model::{ProducerName, ProducerSequence};
+use stead_model::ProducerName;
 use tokio::time::Instant;
 
 use super::{
@@ -123,12 +123,10 @@ impl Source for NatsSource {
 
     async fn read(&mut self, wait: Duration) -> Result<Option<Chunk<Checkpoint>>> {
         let deliveries = self.reader.read(&self.connection, wait).await?;
-        if let Some(last) = deliveries.last() {
-            self.require_no_gap(&deliveries).await?;
-            (self.position.sequence, self.position.time_ns) = (last.sequence, last.time_ns);
-        } else if !self.advance_while_idle().await? {
+        if deliveries.is_empty() && !self.advance_while_idle().await? {
             return Ok(None);
         }
+        self.require_no_gap(&deliveries).await?;
         self.is_at_oldest = false;
         let records = deliveries.into_iter().map(|delivery| self.record(delivery)).collect();
         let checkpoint =
@@ -155,13 +153,15 @@ impl Source for NatsSource {
 }
 
 impl NatsSource {
-    fn record(&self, Delivery { sequence, message, .. }: Delivery) -> Record {
+    /// Moves the position to the delivery.
+    fn record(&mut self, Delivery { sequence, time_ns, message }: Delivery) -> Record {
+        let number = self.position.read(sequence, time_ns);
         let headers = message.headers.iter().flat_map(|headers| headers.iter());
         let headers = headers.flat_map(|(name, values)| {
             values.iter().map(move |value| (name.to_string(), value.to_string().into()))
         });
         Record {
-            identity: Identity::Sequence(self.producer.clone(), ProducerSequence(sequence, 0)),
+            identity: Identity::Sequence(self.producer.clone(), number),
             topic: message.subject.as_str().into(),
             headers: headers.collect(),
             payload: message.payload,
@@ -212,7 +212,7 @@ impl NatsSource {
         if !self.is_at_oldest {
             self.require_retained(self.position.sequence).await?;
         }
-        (self.position.sequence, self.position.time_ns) = (end.sequence, end.time_ns);
+        self.position.skip_to(end.sequence, end.time_ns);
         Ok(true)
     }
 
@@ -307,13 +307,12 @@ async fn resume(
         ))
         .hint(format!("to go on without them, run {reset}"))),
         Continuity::Rewound => Err(Error::fatal(format!(
-            "the stream {name} has lost messages up to {sequence}, which Stead has; \
-             new messages with these numbers would count as duplicates"
+            "the stream {name} has lost messages up to {sequence}, which Stead has, \
+             and gives their sequences to new messages"
         ))
         .hint(format!(
-            "to go on, run `stead producers --delete {}` and {reset}; \
-             `start` then decides whether the stream's messages are repeated or skipped",
-            producer(context, &position)?
+            "to go on, run {reset}; with start = \"beginning\", the source then reads the whole \
+             stream, and Stead drops the messages that it has"
         ))),
     }
 }
