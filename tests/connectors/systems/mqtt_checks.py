@@ -99,17 +99,23 @@ def lost_session_is_logged_and_renewed(broker: Mosquitto, stead: Stead) -> None:
         wait_for_log(connector, "has QoS 0")
 
 
-def oversized_message_becomes_a_dead_letter(broker: Mosquitto, stead: Stead) -> None:
+def unusable_messages_become_dead_letters_and_are_acknowledged(broker: Mosquitto, stead: Stead) -> None:
     stream = prepare(stead, "oversized")
     file = broker.log.with_name("oversized.bin")
     file.write_bytes(bytes(5 << 20))
     broker.create_session("stead-connect-oversized", "oversized/#")
     run(["mosquitto_pub", *broker.client_options, "-t", "oversized/a", "-f", file])
-    records = produce(broker, "oversized/a", 0, 10)
+    run(["mosquitto_pub", *broker.client_options, "-t", "oversized/a", "-l"], stdin="not JSON\n" * 30)
+    records = list(numbered(0, 10, padding=50_000))
+    broker.publish("oversized/a", records)
     with with_dead_letters(stead, source(broker, stead, stream), "mqttunread") as connector:
         connector.start()
         require_in_stead(stead, connector, stream, records)
-        connector.wait_until("the dead letter arrives", lambda: stead.count(numbered_stream("mqttunread")) == 1)
+        connector.wait_until("the dead letters arrive", lambda: stead.count(numbered_stream("mqttunread")) == 31)
+        connector.stop()
+        connector.start()
+        require_in_stead(stead, connector, stream, records + produce(broker, "oversized/a", 10, 11))
+    require(stead.count(numbered_stream("mqttunread")) == 31, "the broker has sent unusable messages again")
 
 
 def connection_stays_alive_while_stead_is_slow(broker: Mosquitto, stead: Stead) -> None:
@@ -193,7 +199,7 @@ def logins_permissions_and_tls(plain: Mosquitto, stead: Stead) -> None:
 CHECKS = [
     session_outlives_restarts_and_follows_new_topics,
     lost_session_is_logged_and_renewed,
-    oversized_message_becomes_a_dead_letter,
+    unusable_messages_become_dead_letters_and_are_acknowledged,
     connection_stays_alive_while_stead_is_slow,
     ids_stay_one_level_and_the_cursor_is_kept,
     logins_permissions_and_tls,

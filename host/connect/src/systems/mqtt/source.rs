@@ -20,6 +20,9 @@ use crate::{
     source::{Chunk, Record, Source},
 };
 
+/// How long the first message of a chunk waits for more.
+const LINGER: Duration = Duration::from_millis(2);
+
 /// The table `[from.mqtt]`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
@@ -73,6 +76,7 @@ impl Source for MqttSource {
     type Config = SourceConfig;
     /// The ids of the packets to acknowledge.
     type Checkpoint = Vec<u16>;
+    const TOPIC_SEPARATOR: char = '/';
 
     fn format(config: &SourceConfig) -> Format {
         config.format
@@ -136,7 +140,7 @@ impl Source for MqttSource {
             };
             (messages, bytes) = (messages + 1, bytes + publish.size());
             self.add(&mut chunk, publish, defect);
-            deadline = Instant::now();
+            deadline = deadline.min(Instant::now() + LINGER);
         }
         Ok((messages > 0).then_some(chunk))
     }
