@@ -67,9 +67,9 @@ impl Feed {
         let results = page.events.into_iter().map(|event| self.mapping.map(event));
         let unusable: Vec<_> = results.filter_map(Result::err).collect();
         let sample = match unusable.first().map(|first| &**first) {
-            None => format!(
-                "Stead lets the sink read the events; {count} were read, and fit the mapping"
-            ),
+            None => {
+                format!("the sink may read the events; events that were tried and fit: {count}")
+            }
             Some((event, reason)) if unusable.len() == count => {
                 let message = format!("no event fits `fields`; {}: {reason}", event.id);
                 return Err(Error::config(message));

@@ -17,7 +17,6 @@ use crate::{
     dead_letters::DeadLetters,
     error::{Error, Result},
     event::Event,
-    format::Format,
     sink::{Page, Sink, Written},
     source::{Chunk, Identity, Record, Source},
 };
@@ -56,12 +55,8 @@ pub struct MemorySource {
 
 #[async_trait]
 impl Source for MemorySource {
-    type Config = BTreeMap<String, Format>;
+    type Config = IgnoredAny;
     type Checkpoint = std::ops::Range<usize>;
-
-    fn format(config: &Self::Config) -> Format {
-        config.get("format").copied().unwrap_or(Format::Json)
-    }
 
     async fn check(_: &Self::Config, _: &Context) -> Result<Vec<String>> {
         Ok(Vec::new())

@@ -117,22 +117,24 @@ async fn rejection_stops_the_source_unless_it_is_skipped() {
 #[tokio::test(flavor = "multi_thread")]
 async fn failing_entity_holds_the_source_or_gives_a_letter() {
     let fixture = Fixture::new("failing").await;
-    fixture.node.deploy(&stead_guest_builder::guest("faulty"), &json!({"type": "faulty"})).await;
-    fixture.produce(["recurse", "events=1"]);
-    let file = "dead-letter-topic = 'bad'; [from.memory]; format = 'bytes'; \
-                [to.stead]; type = 'faulty'; id = '1'; command = 'act'";
+    recorder::deploy(&fixture.node, json!({})).await;
+    // The first command exceeds the limit of events.
+    fixture.produce([5000, 1].map(|times| json!({"id": 1, "times": times})));
+    let fields = "fields = { serial = 'a', times = '{times}' }";
+    let file =
+        &format!("dead-letter-topic = 'bad'; {TO_RECORDER}; command = 'record-many'; {fields}");
     let instance = fixture.instance(file);
     instance
         .run_during(fixture.wait("the record is retried", || instance.status().errors >= 4))
         .await;
     assert_eq!((fixture.server.lock().committed, instance.status().dead_letters), (0, 0));
-    assert!(fixture.node.events("faulty/1").await.is_empty());
+    assert!(fixture.node.events("recorder/1").await.is_empty());
 
     fixture
         .instance(&format!("{file}; on-failure = 'dead-letter'"))
         .run_during(fixture.all_committed())
         .await;
-    assert_eq!(fixture.node.events("faulty/1").await.len(), 1);
+    assert_eq!(fixture.node.events("recorder/1").await.len(), 1);
     let letters = fixture.dead_letters().await;
     assert!(matches!(&letters[..], [letter] if letter["code"] == "entity-failed"), "{letters:?}");
 }
