@@ -99,6 +99,16 @@ def lost_session_is_logged_and_renewed(broker: Mosquitto, stead: Stead) -> None:
         wait_for_log(connector, "has QoS 0")
 
 
+def levels_and_user_properties_can_be_mapped(broker: Mosquitto, stead: Stead) -> None:
+    stream, records = prepare(stead, "mapped"), [{"serial": 0, "key": "a.b-east"}]
+    broker.create_session("stead-connect-mapped", "mapped/#")
+    broker.publish("mapped/a.b/c", records, "-D", "publish", "user-property", "site", "east")
+    with source(broker, stead, stream) as connector:
+        connector.file.write_text(connector.file.read_text().replace("{key}", "{@topic.1}-{@header.site}"))
+        connector.start()
+        require_in_stead(stead, connector, stream, records)
+
+
 def unusable_messages_become_dead_letters_and_are_acknowledged(broker: Mosquitto, stead: Stead) -> None:
     stream = prepare(stead, "oversized")
     file = broker.log.with_name("oversized.bin")
@@ -199,6 +209,7 @@ def logins_permissions_and_tls(plain: Mosquitto, stead: Stead) -> None:
 CHECKS = [
     session_outlives_restarts_and_follows_new_topics,
     lost_session_is_logged_and_renewed,
+    levels_and_user_properties_can_be_mapped,
     unusable_messages_become_dead_letters_and_are_acknowledged,
     connection_stays_alive_while_stead_is_slow,
     ids_stay_one_level_and_the_cursor_is_kept,
