@@ -29,7 +29,7 @@ use crate::{
 
 /// No chunk is read while this much is unfinished: one request that is sent, and one that is ready.
 const WINDOW_RECORDS_MAX: usize = 2 * Chunk::RECORDS_MAX + 1;
-const WINDOW_BYTES_MAX: usize = 4 * Chunk::BYTES_MAX;
+const WINDOW_BYTES_MAX: usize = 2 * Chunk::BYTES_MAX;
 /// A read can't be cancelled, so its wait delays commits and the stop.
 const READ_WAIT_MIN: Duration = Duration::from_millis(1);
 const READ_WAIT_MAX: Duration = Duration::from_millis(250);
