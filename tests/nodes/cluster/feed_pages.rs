@@ -32,6 +32,10 @@ async fn reader_gets_each_event_once_while_nodes_are_killed() {
     };
     let load = Load::start(&Servers::new(cluster.ingresses()), load, &mut Random::new(1));
     let (mut events, mut at) = (Vec::<Value>::new(), "first".to_owned());
+    // A node that is killed right after a deployment may briefly lack the type when it starts again.
+    let has_load =
+        async || read_all(cluster.node(0), "types=recorder", "first").await.0.len() >= 100;
+    cluster.node(0).wait_until("the load has recorded events", has_load).await;
     for killed in 0..3 {
         cluster.kill(killed);
         let wanted = events.len() + 100;
