@@ -132,6 +132,20 @@ async fn invalid_line_fails_alone() {
 }
 
 #[tokio::test]
+async fn common_mistakes_get_a_hint() {
+    let (_, server) = start(IngressOptions::default()).await;
+    let (array, joined) = (json!([line("a", 1)]).to_string(), line("a", 1).to_string().repeat(2));
+    for (body, hint) in [
+        (array.as_bytes(), "this is an array"),
+        (joined.as_bytes(), "--data-binary"),
+        (b"\x1f\x8b\x08", "Content-Encoding"),
+    ] {
+        let response = batch(&server, body).await;
+        assert!(response.text().contains(hint), "{}", response.text());
+    }
+}
+
+#[tokio::test]
 async fn nothing_overtakes_a_line_that_may_be_sent_again() {
     let (service, server) = start(IngressOptions::default()).await;
     let lines = [line("a", "away"), line("b", 1), line("other", 1)];

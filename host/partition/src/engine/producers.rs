@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use stead_model::{
-    Command, Item, ProducerName, ProducerSequence, ProducerState, RequestDigest, RequestId,
-};
+use stead_model::{Command, Item, ProducerName, ProducerSequence, ProducerState, RequestId};
 
 use super::{Engine, EngineContext};
 use crate::{BatchNumber, Guests, Response, StoreFault, StoreReader};
@@ -87,14 +85,12 @@ impl<G: Guests, C> Engine<G, C> {
         self.counters.duplicate_requests += 1;
         let key = rejection_key(name, ProducerState { sequence, ..state });
         let recorded = match self.batches.recent(&command.address, &key) {
-            Some(recent) => Some((recent.digest, recent.reply.clone())),
-            None => cx.store.reply(&command.address, &key)?.map(|one| (one.digest, one.reply)),
+            Some(recent) => Some(recent.reply.clone()),
+            None => cx.store.reply(&command.address, &key)?.map(|one| one.reply),
         };
+        // Also if the command has changed: the sender of a corrected command must not take it for accepted.
         let response = match recorded {
-            Some((digest, Err(rejection)))
-                if digest == RequestDigest::of(&command.name, &command.body)
-                    && !rejection.is_forgotten_answer() =>
-            {
+            Some(Err(rejection)) if !rejection.is_forgotten_answer() => {
                 Response::Rejected(rejection)
             }
             _ => Response::Duplicate,

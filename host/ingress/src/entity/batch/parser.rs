@@ -36,7 +36,7 @@ use crate::{
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", expecting = "a JSON object")]
 struct Line<'a> {
     #[serde(borrow)]
     entity: Option<Text<'a>>,
@@ -215,10 +215,17 @@ impl Source<'_> {
 fn read<'a>(ingress: &Ingress, bytes: Option<&'a Bytes>) -> Result<(Line<'a>, &'a Bytes), Problem> {
     let bytes =
         bytes.ok_or_else(|| request_body::too_large(ingress.options.requests.body_bytes_max))?;
-    match json::parse(bytes) {
-        Ok(line) => Ok((line, bytes)),
-        Err(error) => Err(malformed(format!("{}, in column {}", error.reason, error.column))),
-    }
+    let reason = match (json::parse(bytes), bytes.trim_ascii_start()) {
+        // Serde also takes the members of a struct as an array.
+        (_, [b'[', ..]) => "this is an array; send one JSON object on each line".into(),
+        (Ok(line), _) => return Ok((line, bytes)),
+        (Err(_), [0x1f, 0x8b, ..]) => "this is gzip; send `Content-Encoding: gzip`".into(),
+        (Err(error), _) => format!(
+            "{}, in column {}; send one JSON object on each line, with curl by --data-binary",
+            error.reason, error.column
+        ),
+    };
+    Err(malformed(reason))
 }
 
 fn resolve<'a>(

@@ -43,7 +43,7 @@ fn rejection_advances_the_number_and_is_repeated() {
     assert_eq!(execute(&mut harness, &["p 1 a no why"]), "rejected why");
     harness.restart();
     assert_eq!(execute(&mut harness, &["p 1 a no why"]), "rejected why");
-    assert_eq!(execute(&mut harness, &["p 1 a add 1"]), "Duplicate");
+    assert_eq!(execute(&mut harness, &["p 1 a add 1"]), "rejected why", "a correction is too late");
     assert_eq!(harness.guests.calls().handled, 1);
 }
 
