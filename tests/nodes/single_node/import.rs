@@ -58,7 +58,7 @@ async fn serials(node: &Node, id: impl std::fmt::Display) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_import_continues_without_doubling_a_row() {
-    const ROWS: u64 = 30_000;
+    const ROWS: u64 = 50_000;
     const ENTITIES: u64 = 10;
     let fixture = Fixture::new();
     let mut node = start(&fixture).await;
@@ -66,9 +66,21 @@ async fn killed_import_continues_without_doubling_a_row() {
     write(&fixture, "a.csv", &format!("id,serial\n{rows}"));
 
     let script = format!("exec \"$STEAD\" import a.csv {TO_RECORDER} record");
+    let mut command = shell(&fixture, &node, &script);
+    let stopped = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it starts");
+    node.wait_until("some rows are imported", async || node.status().await.events > 0).await;
+    cli::run(shell(&fixture, &node, &format!("kill -INT {}", stopped.id()))).await;
+    let message = String::from_utf8(stopped.wait_with_output().expect("it ends").stderr);
+    assert!(
+        message.as_ref().is_ok_and(|text| text.contains("continues the import")),
+        "{message:?}"
+    );
+    let before = node.status().await.events;
+
     let mut first =
         shell(&fixture, &node, &script).stdout(Stdio::null()).spawn().expect("it starts");
-    node.wait_until("some rows are imported", async || node.status().await.events > 5_000).await;
+    node.wait_until("more rows are imported", async || node.status().await.events > before + 5_000)
+        .await;
     first.kill().expect("it is killed");
     assert!(!first.wait().expect("it ends").success(), "the import was not interrupted");
     node.kill();

@@ -8,6 +8,7 @@ mod sender;
 
 use std::path::PathBuf;
 
+use futures::FutureExt as _;
 use stead_api::DeployedType;
 use stead_client::{Request, type_path};
 use stead_files::import::{Mapping, RejectedRows, Rows, Source, Survey, Target};
@@ -163,10 +164,15 @@ async fn send_all(
     row_count: u64,
 ) -> Result<(), CliError> {
     let progress = count_bar(&session.screen, row_count, "rows");
+    let mut interruption = std::pin::pin!(tokio::signal::ctrl_c().fuse());
     while let Some(mut chunk) = chunks.next().await? {
         let sent = match args.dry_run {
             true => Ok(()),
-            false => sender::send(session, &mut chunk, args.retry).await,
+            false => tokio::select! {
+                biased;
+                Ok(()) = &mut interruption => Err(CliError::failed("the import was interrupted")),
+                sent = sender::send(session, &mut chunk, args.retry) => sent,
+            },
         };
         // Also after a failure: the nodes forget a rejection after a day.
         report.add(&chunk.entries)?;
