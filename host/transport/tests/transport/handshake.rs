@@ -217,8 +217,15 @@ async fn abandoned_connection_gets_no_tls_handshake() {
         TcpStream::connect(listener.local_addr().expect("an address")).expect("a connection");
     // If TLS read this, it would report invalid data.
     client.write_all(b"no TLS record").expect("written");
-    drop(client);
+    // Closing isn't enough: the child process of another test may have a copy of the socket.
+    client.shutdown(std::net::Shutdown::Both).expect("it is connected");
     let (stream, _) = listener.accept().await.expect("a connection");
+    for _ in 0..1_000 {
+        if stream.ready(tokio::io::Interest::READABLE).await.expect("readiness").is_read_closed() {
+            break;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    }
     let error = security.accept(stream).await.err();
     assert_eq!(error.map(|error| error.kind()), Some(std::io::ErrorKind::UnexpectedEof));
 }
