@@ -5,7 +5,7 @@ use tracing_subscriber::{EnvFilter, field::MakeExt as _, fmt::format::debug_fn};
 
 const FILTER_VARIABLE: &str = "STEAD_LOG_FILTER";
 /// The connector reports the errors of its libraries itself.
-const DEFAULT_FILTER: &str = "error,stead_connect=info";
+const DEFAULT_FILTER: &str = "error,async_nats=off,stead_connect=info";
 
 /// Starts the log. Whatever records and servers put into a message stays in its line.
 pub fn init(json: bool) -> Result<(), CliError> {

@@ -76,6 +76,7 @@ impl Source for MqttSource {
     type Config = SourceConfig;
     /// The ids of the packets to acknowledge.
     type Checkpoint = Vec<u16>;
+    const HAS_KEYS: bool = false;
     const TOPIC_SEPARATOR: char = '/';
 
     fn format(config: &SourceConfig) -> Format {

@@ -77,6 +77,7 @@ pub struct Checkpoint {
 impl Source for NatsSource {
     type Config = SourceConfig;
     type Checkpoint = Checkpoint;
+    const HAS_KEYS: bool = false;
 
     fn format(config: &SourceConfig) -> Format {
         config.format
