@@ -42,7 +42,8 @@ def plan(options: argparse.Namespace) -> list[Job]:
             directions = tuple(each for each in driver.guarantees if options.direction in (None, each.value))
             if directions:
                 jobs.append(Job(scenario, (driver,), directions, options.long, options.check))
-    return jobs
+    # Kafka's jobs take longest, since each starts JVMs.
+    return sorted(jobs, key=lambda job: job.drivers[0].name != "kafka")
 
 
 def run(jobs: list[Job], capacity: int) -> list[str]:

@@ -44,10 +44,12 @@ class Job:
         try:
             with workspace(self.name) as directory, contextlib.ExitStack() as stack:
                 drivers = [stack.enter_context(running(driver, directory)) for driver in self.drivers]
-                if self.has_work(drivers[0]):
-                    stead = stack.enter_context(Stead(directory, nodes=3 if self.scenario == "faults" else 1))
-                    for result in self.run(stead, drivers):
-                        print(f"     {self.name} ({time.monotonic() - start:.0f} s): {result}", flush=True)
+                if not self.has_work(drivers[0]):
+                    print(f"none {self.name}", flush=True)
+                    return
+                stead = stack.enter_context(Stead(directory, nodes=3 if self.scenario == "faults" else 1))
+                for result in self.run(stead, drivers):
+                    print(f"     {self.name} ({time.monotonic() - start:.0f} s): {result}", flush=True)
         except (Exception, SystemExit):
             print(f"FAIL {self.name} ({time.monotonic() - start:.0f} s)\n{traceback.format_exc()}", flush=True)
             sys.exit(1)

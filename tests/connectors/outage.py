@@ -35,15 +35,16 @@ def run(stead: Stead, driver: Driver, directions: Sequence[Direction], is_long: 
     with pipelines(stead, driver, directions, SHORT.backlog) as flows:
         before = {flow: flow.connector.peak_bytes() for flow in flows}
         down = interrupt(flows, form.backlog, driver.kill, driver.start, form.down_s, driver.down_pattern)
+        yield from (f"{flow.direction.value}, down for {form.down_s} s: {line}" for flow, line in down.items())
         slow = interrupt(flows, form.backlog, driver.freeze, driver.thaw, form.slow_s, driver.slow_pattern)
+        yield from (f"{flow.direction.value}, frozen for {form.slow_s} s: {line}" for flow, line in slow.items())
+        after = {flow: flow.connector.peak_bytes() for flow in flows}
+        backlog = f"backlogs of {form.backlog * PADDING_BYTES / MIB:.0f} MiB"
         for flow in flows:
-            peak = flow.connector.peak_bytes()
-            memory = f"peak memory {before[flow] / MIB:.0f} MiB before, {peak / MIB:.0f} MiB after"
-            require(peak - before[flow] <= GROWTH_MAX, f"{flow.direction.value}: {memory}")
-            backlog = f"backlogs of {form.backlog * PADDING_BYTES / MIB:.0f} MiB"
+            memory = f"peak memory {before[flow] / MIB:.0f} MiB before, {after[flow] / MIB:.0f} MiB after"
             yield f"{flow.direction.value}: {flow.finish()}; {backlog}, {memory}"
-            yield f"{flow.direction.value}, down for {form.down_s} s: {down[flow]}"
-            yield f"{flow.direction.value}, frozen for {form.slow_s} s: {slow[flow]}"
+        growth = max(after[flow] - before[flow] for flow in flows)
+        require(growth <= GROWTH_MAX, f"a connector's peak memory has grown by {growth / MIB:.0f} MiB")
 
 
 def interrupt(
