@@ -12,7 +12,7 @@ use stead_model::EntityType;
 use crate::{
     error::{Error, Result},
     event::Event,
-    nodes::{Nodes, request_error},
+    nodes::{Nodes, line_error},
     retry::Retry,
     source::{Identity, Record},
     status::{SharedStatus, Side},
@@ -139,7 +139,7 @@ impl Topic {
                     // The topic has the letter, with another reason.
                     ("idempotency-key-reused", _) => {}
                     ("body-too-large", _) => too_large.extend(letters.get(index)),
-                    (_, LineOutcome::Failed(_)) => failure = Some(request_error(error())),
+                    (_, LineOutcome::Failed(_)) => failure = Some(line_error(error())),
                     _ => return Err(Error::fatal(error().message)),
                 }
             }
@@ -150,6 +150,12 @@ impl Topic {
             }
         }
         Ok(too_large)
+    }
+}
+
+impl fmt::Display for Letter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.subject, self.reason)
     }
 }
 

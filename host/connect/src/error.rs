@@ -91,6 +91,11 @@ impl From<Error> for CliError {
 
 impl From<CliError> for Error {
     fn from(error: CliError) -> Self {
+        if error.problem_code() == Some("unknown-route") {
+            // The problem lists all routes.
+            return Self::not_found(error.message)
+                .hint("in [stead], `url` is the ingress (port 8080), and `admin-url` the admin API (port 8081)");
+        }
         match error.exit_code {
             // The hints of these errors are about the flags of `stead`.
             ExitCode::Unreachable | ExitCode::Unavailable | ExitCode::OutcomeUnknown => {

@@ -52,14 +52,26 @@ impl<A: Attribute> Fields<A> {
         Ok(out)
     }
 
-    /// The names of the members.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|field| field.name.as_str())
+    /// The name of each member, and whether its value is always a string.
+    pub fn names(&self) -> impl Iterator<Item = (&str, bool)> {
+        self.0.iter().map(|field| {
+            let is_text = match &field.value {
+                FieldValue::Constant(json) => json.starts_with('"'),
+                FieldValue::Template(template) => template.is_text(),
+                FieldValue::Array(_) | FieldValue::Object(_) => false,
+            };
+            (field.name.as_str(), is_text)
+        })
+    }
+
+    /// All templates, also nested ones.
+    pub fn templates(&self) -> Vec<&Template<A>> {
+        self.0.iter().flat_map(|field| field.value.templates()).collect()
     }
 
     /// Whether a placeholder needs the data.
     pub fn has_fields(&self) -> bool {
-        self.0.iter().any(|field| field.value.has_fields())
+        self.templates().into_iter().any(Template::has_fields)
     }
 
     fn from_toml<E: serde::de::Error>(table: toml::Table) -> Result<Self, E> {
@@ -100,12 +112,12 @@ impl<A: Attribute> FieldValue<A> {
         Ok(true)
     }
 
-    fn has_fields(&self) -> bool {
+    fn templates(&self) -> Vec<&Template<A>> {
         match self {
-            Self::Constant(_) => false,
-            Self::Template(template) => template.has_fields(),
-            Self::Array(items) => items.iter().any(Self::has_fields),
-            Self::Object(fields) => fields.has_fields(),
+            Self::Constant(_) => Vec::new(),
+            Self::Template(template) => vec![template],
+            Self::Array(items) => items.iter().flat_map(Self::templates).collect(),
+            Self::Object(fields) => fields.templates(),
         }
     }
 

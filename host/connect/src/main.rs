@@ -111,7 +111,12 @@ async fn check(connector: &dyn Connector, screen: &Screen) -> Result<(), CliErro
     match (&system, &stead) {
         (Ok(_), Ok(_)) if screen.json => screen.json(&json!({"findings": findings})),
         (Ok(_), Ok(_)) => {
-            screen.success("the connector can start");
+            match findings.iter().filter(|finding| finding.starts_with("warning: ")).count() {
+                0 => screen.success("the connector can start"),
+                count => screen.warning(format_args!(
+                    "the connector can start, but see the warnings above: {count}"
+                )),
+            }
             Ok(())
         }
         (Err(error), Ok(_)) | (Ok(_), Err(error)) => Err(error.clone().into()),

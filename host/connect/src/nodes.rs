@@ -99,10 +99,18 @@ impl Nodes {
 }
 
 /// Only a wrong name or token stops the connector. Any other failure may be that of one node or of a proxy.
-pub fn request_error(error: CliError) -> Error {
+fn request_error(error: CliError) -> Error {
     match error.exit_code {
         ExitCode::Unauthorized | ExitCode::NotFound | ExitCode::Usage => error.into(),
         _ => Error::transient(error.message),
+    }
+}
+
+/// The line's target was found at the start. If it is unknown now, a node may be starting.
+pub fn line_error(error: CliError) -> Error {
+    match error.exit_code {
+        ExitCode::NotFound => Error::transient(error.message),
+        _ => request_error(error),
     }
 }
 

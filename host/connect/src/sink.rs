@@ -27,6 +27,16 @@ pub trait Sink: Sized + Send + 'static {
     /// Tests the connection and the settings, and changes nothing. Returns one line for each finding.
     async fn check(config: &Self::Config, context: &Context) -> Result<Vec<String>>;
 
+    /// The events that the settings name, as `TYPE/NAME`. The feed must have them.
+    fn event_names(_config: &Self::Config) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Tests the settings with the oldest events, of which there may be none. A finding may begin with `warning: `.
+    fn check_events(_config: &Self::Config, _sample: &[Event]) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
     /// Reads the stored cursor. Changes nothing, and fences no instance.
     async fn stored_cursor(config: &Self::Config, context: &Context) -> Result<Option<String>>;
 

@@ -21,6 +21,10 @@ pub trait Source: Sized + Send + 'static {
     type Checkpoint: Send + 'static;
     /// What is between the levels of a topic, for `{@topic.N}`.
     const TOPIC_SEPARATOR: char = '.';
+    /// Whether a record can have a key.
+    const HAS_KEYS: bool = true;
+    /// All values of `{@operation}`, if records have one.
+    const OPERATIONS: &'static [&'static str] = &[];
 
     /// The format of the payloads.
     fn format(_config: &Self::Config) -> Format {
@@ -29,6 +33,14 @@ pub trait Source: Sized + Send + 'static {
 
     /// Tests the connection and the settings, and changes nothing. Returns one line for each finding.
     async fn check(config: &Self::Config, context: &Context) -> Result<Vec<String>>;
+
+    /// All outermost fields that a payload can have, if the system knows them. Templates may use no others.
+    async fn field_names(
+        _config: &Self::Config,
+        _context: &Context,
+    ) -> Result<Option<Vec<String>>> {
+        Ok(None)
+    }
 
     /// Connects, and creates what the connector needs on the server.
     async fn open(config: &Self::Config, context: &Context) -> Result<Self>;

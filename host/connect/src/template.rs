@@ -108,6 +108,19 @@ impl<A: Attribute> Template<A> {
         })
     }
 
+    /// The attributes that the placeholders use.
+    pub fn attributes(&self) -> impl Iterator<Item = &A> {
+        self.parts.iter().filter_map(|part| match part {
+            Part::Placeholder(Placeholder { origin: Origin::Attribute(it), .. }) => Some(it),
+            Part::Placeholder(_) | Part::Literal(_) => None,
+        })
+    }
+
+    /// Whether [`Self::render_json`] always gives a string.
+    pub fn is_text(&self) -> bool {
+        !matches!(self.parts.as_slice(), [Part::Placeholder(_)])
+    }
+
     /// The text with `value` for each placeholder.
     pub fn with_placeholder(&self, value: &str) -> String {
         let parts = self.parts.iter().map(|part| match part {

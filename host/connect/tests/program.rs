@@ -45,6 +45,10 @@ async fn invalid_file_is_named_with_its_place() {
     let directory = tempfile::tempdir().expect("a directory");
     for (tables, words) in [
         ("", "expected one table [from.NAME]"),
+        (
+            "to.stead = { type = 'a', command = 'c' }; from.kafka = { brokers = 'a', topic = 't' }",
+            "needs `dead-letter-topic`",
+        ),
         ("[from.kafka]; [to.nats]", "either [from.stead] or [to.stead]"),
         ("[from.parquet]; [to.stead]", "known: kafka, mqtt, nats, postgres"),
         (

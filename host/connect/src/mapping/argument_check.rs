@@ -4,8 +4,8 @@ use serde_json::Value;
 
 /// What the file tells about the argument of a command.
 pub enum Argument<'a> {
-    /// `fields` has these names.
-    Mapped(Vec<&'a str>),
+    /// `fields` has these names, and whether each is always a string.
+    Mapped(Vec<(&'a str, bool)>),
     /// The record's data is sent whole. It has at least these fields, since templates use them.
     Whole(Vec<&'a str>),
 }
@@ -21,7 +21,10 @@ impl Argument<'_> {
         }
         let properties = schema.get("properties")?.as_object()?;
         let is_closed = schema.get("additionalProperties") == Some(&Value::Bool(false));
-        let (Self::Mapped(names) | Self::Whole(names)) = self;
+        let names = match self {
+            Self::Mapped(fields) => fields.iter().map(|(name, _)| *name).collect(),
+            Self::Whole(names) => names.clone(),
+        };
         let unknown = names.iter().find(|name| is_closed && !properties.contains_key(**name));
         let required = schema.get("required").and_then(Value::as_array).into_iter().flatten();
         let missing = required.filter_map(Value::as_str).find(|name| !names.contains(name));
@@ -36,7 +39,13 @@ impl Argument<'_> {
             (Self::Whole(_), Some(name), _) => Some(format!(
                 "the records have the field `{name}`, which {command} doesn't take; select its fields with `fields`: {known}"
             )),
-            _ => None,
+            (Self::Mapped(fields), None, None) => fields.iter().find_map(|(name, is_text)| {
+                let types = properties.get(*name)?.get("type")?.to_string();
+                (*is_text && !types.contains("string")).then(|| {
+                    format!("`{name}` is a string, and {command} takes {types}; only a lone \"{{field}}\" keeps its type")
+                })
+            }),
+            (Self::Whole(_), None, _) => None,
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::{
 
 type RecordTemplate = Template<RecordAttribute>;
 
-/// What becomes of a record that an entity rejects.
+/// What becomes of a record that an entity rejects. A rejection uses up the record's number, so it is final.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnRejection {
@@ -150,24 +150,67 @@ impl<'de> Deserialize<'de> for Choice {
 }
 
 impl RecordMapping {
-    /// Whether a placeholder needs the data.
-    pub fn has_fields(&self) -> bool {
+    /// The outermost fields that all templates use.
+    pub fn field_names(&self) -> Vec<&str> {
         let own = self.named_commands().into_iter().filter_map(|(_, fields)| fields);
-        !self.used_fields().is_empty() || own.chain(&self.fields).any(Fields::has_fields)
+        let templates = own.chain(&self.fields).flat_map(Fields::templates);
+        self.required_templates().chain(templates).flat_map(Template::field_names).collect()
     }
 
-    /// The fields that the id, the command and the keys come from.
-    fn used_fields(&self) -> Vec<&str> {
+    /// The templates for the id, the command and the keys.
+    fn required_templates(&self) -> impl Iterator<Item = &RecordTemplate> {
         let templates = match &self.receiver {
             Receiver::Entity { id, command, .. } => [Some(id), Some(command)],
             Receiver::Topic { key, .. } => [key.as_ref(), None],
         };
-        templates
-            .into_iter()
-            .flatten()
-            .chain(&self.idempotency_key)
-            .flat_map(Template::field_names)
-            .collect()
+        templates.into_iter().flatten().chain(&self.idempotency_key)
+    }
+
+    /// Why no record of a source can fit. `operations` is empty if the source doesn't list them.
+    pub fn conflict(&self, has_keys: bool, operations: &[&str]) -> Option<String> {
+        let mut attributes = self.required_templates().flat_map(Template::attributes);
+        if !has_keys && attributes.any(|attribute| matches!(attribute, RecordAttribute::Key)) {
+            return Some("this source has no {@key}, which is also the default of `id`".into());
+        }
+        let Receiver::Entity { command, commands, .. } = &self.receiver else { return None };
+        let is_operation = command.to_string() == "{@operation}" && !operations.is_empty();
+        let unknown =
+            commands.keys().find(|key| is_operation && !operations.contains(&key.as_str()))?;
+        Some(format!(
+            "`commands` has `{unknown}`, and the operations are {}",
+            operations.join(", ")
+        ))
+    }
+
+    /// The id of all records, if `id` has no placeholder.
+    pub fn constant_id(&self) -> Option<&str> {
+        match &self.receiver {
+            Receiver::Entity { id, .. } => id.as_literal(),
+            Receiver::Topic { .. } => None,
+        }
+    }
+
+    /// The templates of `fields` that have no value in a record, and were left out.
+    pub fn missing_values(
+        &self,
+        record: &Record,
+        format: Format,
+        topic_separator: char,
+    ) -> Vec<String> {
+        let Ok(message) = Message::decode(record, format, topic_separator) else {
+            return Vec::new();
+        };
+        let own = match &self.receiver {
+            Receiver::Entity { command, commands, .. } => {
+                let name = command.render(&message, message.document(), verbatim).ok();
+                name.and_then(|name| commands.get(&name)?.0.as_ref()?.fields.as_ref())
+            }
+            Receiver::Topic { .. } => None,
+        };
+        let templates = own.or(self.fields.as_ref()).into_iter().flat_map(Fields::templates);
+        let missing =
+            templates.filter(|it| matches!(it.render_json(&message, message.document()), Ok(None)));
+        missing.map(ToString::to_string).collect()
     }
 
     /// The commands that the file names, and their `fields`.
@@ -206,18 +249,24 @@ impl RecordMapping {
         }
     }
 
-    /// Where the mapping doesn't fit the commands' schemas in the type's OpenAPI document.
+    /// Where the mapping doesn't fit the commands' schemas in the type's OpenAPI document, and whether that is
+    /// certain. It isn't for `fields` that several commands share: the records of one may lack a field.
     pub fn mismatches(
         &self,
         entity_type: &EntityType,
         document: &serde_json::Value,
-    ) -> Vec<String> {
+    ) -> Vec<(String, bool)> {
         let mismatches = self.named_commands().into_iter().filter_map(|(command, fields)| {
             let argument = match fields {
                 Some(fields) => Argument::Mapped(fields.names().collect()),
-                None => Argument::Whole(self.used_fields()),
+                None => Argument::Whole(
+                    self.required_templates().flat_map(Template::field_names).collect(),
+                ),
             };
-            argument.mismatch(document, entity_type.as_str(), command)
+            let is_shared =
+                fields.zip(self.fields.as_ref()).is_some_and(|(a, b)| std::ptr::eq(a, b));
+            let is_certain = !(is_shared && self.has_variable_command());
+            Some((argument.mismatch(document, entity_type.as_str(), command)?, is_certain))
         });
         mismatches.collect()
     }

@@ -107,3 +107,12 @@ fn contradicting_keys_are_refused() {
         assert!(error.message().contains(expected), "{error}");
     }
 }
+
+#[test]
+fn keys_and_operations_must_exist_in_the_source() {
+    let mapping: RecordMapping =
+        toml::from_str("type = 'a'\ncommands.INSERT = 'c'").expect("a table");
+    assert!(mapping.conflict(false, &[]).is_some_and(|it| it.contains("no {@key}")));
+    assert!(mapping.conflict(true, &["insert"]).is_some_and(|it| it.contains("`INSERT`")));
+    assert_eq!(mapping.conflict(true, &["INSERT"]), None);
+}

@@ -3,12 +3,15 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU32, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use stead_client::{CURSOR_FIRST, FeedApi, FeedPage, FeedReadError, FeedReader};
+use stead_client::{
+    CURSOR_FIRST, CURSOR_NOW, FeedApi, FeedPage, FeedReadError, FeedReader, FeedSelection,
+};
+use stead_terminal::{CliError, ExitCode};
 use tokio::{sync::mpsc, time::sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -16,6 +19,7 @@ use super::environment::Environment;
 use crate::{
     dead_letters::Letter,
     error::{Error, Result},
+    event::Event,
     mapping::{EventMapping, OnGap},
     retry::Retry,
     sink::Page,
@@ -35,6 +39,7 @@ pub struct Feed {
     environment: Environment,
     mapping: Arc<EventMapping>,
     page_events_max: Arc<AtomicU32>,
+    has_read: Arc<AtomicBool>,
 }
 
 /// A page for a sink.
@@ -57,32 +62,45 @@ pub struct Pages {
 impl Feed {
     pub fn new(environment: &Environment, mapping: EventMapping) -> Self {
         let page_events_max = Arc::new(AtomicU32::new(PAGE_EVENTS_MAX));
-        Self { environment: environment.clone(), mapping: Arc::new(mapping), page_events_max }
+        Self {
+            environment: environment.clone(),
+            mapping: Arc::new(mapping),
+            page_events_max,
+            has_read: Arc::default(),
+        }
     }
 
-    /// Reads and maps the oldest events.
-    pub async fn findings(&self) -> Result<Vec<String>> {
-        let page = self.read(CURSOR_FIRST, SAMPLE_EVENTS, Duration::ZERO, None).await?;
-        let count = page.events.len();
-        let results = page.events.into_iter().map(|event| self.mapping.map(event));
-        let unusable: Vec<_> = results.filter_map(Result::err).collect();
-        let sample = match unusable.first().map(|first| &**first) {
-            None => {
-                format!("the sink may read the events; events that were tried and fit: {count}")
+    /// Reads and maps the oldest events. Returns those that fit, and findings.
+    pub async fn sample(&self) -> Result<(Vec<Event>, Vec<String>)> {
+        let selection = self.mapping.selection(SAMPLE_EVENTS);
+        let page = self.read(CURSOR_FIRST, &selection, Duration::ZERO, None).await?;
+        let MappedPage { page: Page { events, .. }, letters, .. } = self.map(page);
+        let count = events.len() + letters.len();
+        let mut findings =
+            vec![format!("the sink may read the events; the check has read {count}")];
+        match letters.first() {
+            Some(letter) if events.is_empty() => {
+                return Err(Error::config(format!("no event fits `fields`, as {letter}")));
             }
-            Some((event, reason)) if unusable.len() == count => {
-                let message = format!("no event fits `fields`; {}: {reason}", event.id);
-                return Err(Error::config(message));
-            }
-            Some((event, reason)) => {
-                format!(
-                    "{} of {count} events don't fit `fields`; {}: {reason}",
-                    unusable.len(),
-                    event.id
-                )
-            }
-        };
-        Ok(vec![sample, self.environment.dead_letters.verify(None).await?])
+            Some(letter) => findings
+                .push(format!("warning: {} events don't fit `fields`, as {letter}", letters.len())),
+            None => {}
+        }
+        findings.push(self.environment.dead_letters.verify(None).await?);
+        Ok((events, findings))
+    }
+
+    /// Fails unless the feed has each of these events, given as `TYPE/NAME`.
+    pub async fn require_events(
+        &self,
+        names: Vec<String>,
+        retry: Option<&mut Retry>,
+    ) -> Result<()> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let selection = FeedSelection { events: names, ..self.mapping.selection(1) };
+        self.read(CURSOR_NOW, &selection, Duration::ZERO, retry).await.map(drop)
     }
 
     /// Starts to read after a stored cursor, or else where the file says.
@@ -101,7 +119,9 @@ impl Feed {
     pub async fn has_event_after(&self, cursor: &str) -> Result<bool> {
         let (mut cursor, mut retry) = (cursor.to_owned(), self.retry());
         loop {
-            let page = self.read(&cursor, 1, Duration::ZERO, Some(&mut retry)).await?;
+            let page = self
+                .read(&cursor, &self.mapping.selection(1), Duration::ZERO, Some(&mut retry))
+                .await?;
             retry.succeeded();
             if !page.events.is_empty()
                 || page.is_caught_up
@@ -136,8 +156,10 @@ impl Feed {
         let (mut wait, mut unavailable) = (Duration::ZERO, Vec::new());
         while let Ok(slot) = pages.reserve().await {
             let limit = self.page_events_max.load(Ordering::Relaxed);
-            let page = self.read(&cursor, limit, wait, Some(&mut retry)).await?;
+            let page =
+                self.read(&cursor, &self.mapping.selection(limit), wait, Some(&mut retry)).await?;
             retry.succeeded();
+            self.has_read.store(true, Ordering::Relaxed);
             if page.unavailable_partitions != unavailable {
                 unavailable.clone_from(&page.unavailable_partitions);
                 match unavailable.is_empty() {
@@ -160,7 +182,7 @@ impl Feed {
     async fn read(
         &self,
         cursor: &str,
-        limit: u32,
+        selection: &FeedSelection,
         wait: Duration,
         mut retry: Option<&mut Retry>,
     ) -> Result<FeedPage> {
@@ -168,12 +190,18 @@ impl Feed {
             true => (&self.environment.admin, FeedApi::Admin),
             false => (&self.environment.ingress, FeedApi::Ingress),
         };
-        let (selection, mut cursor) = (&self.mapping.selection(limit), cursor.to_owned());
+        let (mut cursor, has_read) = (cursor.to_owned(), self.has_read.load(Ordering::Relaxed));
         loop {
             let from = cursor.as_str();
             let read = |client| async move {
                 match FeedReader::new(client, api, selection).read(from, wait).await {
                     Err(FeedReadError::Temporary(error)) => Err(Error::transient(error.message)),
+                    // The types were found before, so a node may be starting.
+                    Err(FeedReadError::Refused(error))
+                        if has_read && error.exit_code == ExitCode::NotFound =>
+                    {
+                        Err(Error::transient(error.message))
+                    }
                     result => Ok(result),
                 }
             };
@@ -220,10 +248,11 @@ impl Feed {
     }
 }
 
-fn refusal(error: stead_terminal::CliError) -> Error {
+fn refusal(error: CliError) -> Error {
     match error.problem_code() {
-        Some("no-public-events") => Error::from(error)
-            .hint("list the events in `public-events` of the manifest, or set private = true in [from.stead]"),
+        Some("no-public-events") => Error::not_found("a type or topic of [from.stead] has no public events, or is not deployed")
+            .hint("set private = true in [from.stead], or list the events in `public-events` of the manifest")
+            .hint("the event of a topic is `published`"),
         Some("position-lost") => Error::from(error)
             .hint("a connector with another name starts anew, and repeats the events that are still stored"),
         _ => error.into(),

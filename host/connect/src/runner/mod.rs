@@ -107,7 +107,7 @@ impl<S: Sink> Connector for SinkConnector<S> {
     }
 
     async fn check_stead(&self) -> Result<Vec<String>> {
-        self.feed.findings().await
+        self.check_feed().await
     }
 
     async fn run(&self, stop: &CancellationToken) -> Result<()> {

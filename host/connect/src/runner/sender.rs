@@ -9,8 +9,9 @@ use super::environment::Environment;
 use crate::{
     dead_letters::Letter,
     error::{Error, Result},
+    format::Format,
     mapping::{OnFailure, OnRejection, RecordMapping},
-    nodes::request_error,
+    nodes::line_error,
     retry::Retry,
     source::Record,
     status::Side,
@@ -30,12 +31,16 @@ pub struct Delivery {
 pub struct Sender {
     pub environment: Environment,
     pub mapping: Arc<RecordMapping>,
+    pub format: Format,
+    pub topic_separator: char,
 }
 
 /// What a line's outcome means for its record.
 enum Verdict {
     Finished,
     DeadLetter(Problem),
+    /// The rejection with this number is only logged.
+    Skip(Problem, u64),
     Error(Error),
 }
 
@@ -65,23 +70,28 @@ impl Sender {
         Ok(findings)
     }
 
-    /// Also compares the mapping with the commands' schemas. With several commands a mismatch is only a finding,
-    /// because the records for a command may lack the field.
+    /// Also compares the mapping with the commands' schemas.
     pub async fn findings(&self) -> Result<Vec<String>> {
         let mut findings = self.verify(None).await?;
         let Some(entity_type) = self.mapping.entity_type() else { return Ok(findings) };
+        findings.extend(self.mapping.constant_id().map(|id| {
+            format!(
+                "warning: all records go to {entity_type}/{id}; id = \"{{{id}}}\" would use a field"
+            )
+        }));
         let (action, client) = ("could not read the schemas", self.environment.ingress.client()?);
         let response =
             client.send(action, Request::get(format!("/openapi/{entity_type}.json"))).await;
         let mismatches = match response.and_then(|response| response.json(action)) {
             Ok(document) => self.mapping.mismatches(entity_type, &document),
-            Err(error) => return Ok([findings, vec![error.message]].concat()),
+            Err(error) => vec![(error.message, false)],
         };
-        if let Some(mismatch) = mismatches.first().filter(|_| !self.mapping.has_variable_command())
-        {
-            return Err(Error::config(format!("[to.stead]: {mismatch}")));
+        for (mismatch, is_certain) in mismatches {
+            if is_certain {
+                return Err(Error::config(format!("[to.stead]: {mismatch}")));
+            }
+            findings.push(format!("warning: {mismatch}"));
         }
-        findings.extend(mismatches);
         Ok(findings)
     }
 
@@ -137,9 +147,17 @@ impl Sender {
             for (index, outcome) in ingress.send(&mut batch, retry).await? {
                 match self.judge(outcome) {
                     Verdict::Finished => {}
+                    Verdict::Skip(problem, count) => {
+                        let record =
+                            records.get(index).filter(|_| count <= 16 || count.is_power_of_two());
+                        if let Some(letter) = record.map(|record| self.letter(record, &problem)) {
+                            tracing::warn!("skipping {letter}; skipped rejections: {count}");
+                        }
+                    }
                     Verdict::DeadLetter(problem) => {
                         batch.skip(index);
-                        letters.extend(records.get(index).map(|record| letter(record, &problem)));
+                        letters
+                            .extend(records.get(index).map(|record| self.letter(record, &problem)));
                     }
                     Verdict::Error(error) => failure = failure.or(Some(error)),
                 }
@@ -163,10 +181,11 @@ impl Sender {
                 Verdict::Finished
             }
             LineOutcome::Rejected(problem) => {
-                status.lock().rejections += 1;
+                let mut status = status.lock();
+                status.rejections += 1;
                 match mapping.on_rejection {
                     OnRejection::DeadLetter => Verdict::DeadLetter(problem),
-                    OnRejection::Skip => Verdict::Finished,
+                    OnRejection::Skip => Verdict::Skip(problem, status.rejections),
                 }
             }
             LineOutcome::Refused(problem) => Verdict::DeadLetter(problem),
@@ -181,18 +200,20 @@ impl Sender {
                     Error::transient(problem.into_error("a record's command has failed").message)
                         .hint("deploy a fix, or set on-failure = \"dead-letter\""),
                 ),
-                _ => {
-                    Verdict::Error(request_error(problem.into_error("Stead doesn't take a record")))
-                }
+                _ => Verdict::Error(line_error(problem.into_error("Stead doesn't take a record"))),
             },
         }
     }
-}
 
-fn letter(record: &Record, problem: &Problem) -> Letter {
-    let reason = match problem.is_rejection() {
-        true => format!("rejected ({}): {}", problem.code(), problem.detail()),
-        false => problem.detail().to_owned(),
-    };
-    Letter::of_record(record, reason, Some(problem.code()))
+    fn letter(&self, record: &Record, problem: &Problem) -> Letter {
+        let mut reason = match problem.is_rejection() {
+            true => format!("rejected ({}): {}", problem.code(), problem.detail()),
+            false => problem.detail().to_owned(),
+        };
+        let missing = self.mapping.missing_values(record, self.format, self.topic_separator);
+        if !missing.is_empty() {
+            reason += &format!(" (the record has no value for {})", missing.join(", "));
+        }
+        Letter::of_record(record, reason, Some(problem.code()))
+    }
 }

@@ -25,7 +25,7 @@ const EMPTY_PAGE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A sink with its settings.
 pub struct SinkConnector<S: Sink> {
-    pub feed: Feed,
+    feed: Feed,
     system: &'static str,
     config: S::Config,
     environment: Environment,
@@ -59,8 +59,17 @@ impl<S: Sink> SinkConnector<S> {
         self.limit(S::check(&self.config, &self.environment.context)).await
     }
 
+    pub async fn check_feed(&self) -> Result<Vec<String>> {
+        let (events, findings) = self.feed.sample().await?;
+        self.feed.require_events(S::event_names(&self.config)?, None).await?;
+        Ok([findings, S::check_events(&self.config, &events)?].concat())
+    }
+
     /// Opens the sink again after each error that isn't fatal.
     pub async fn write_until(&self, stop: &CancellationToken) -> Result<()> {
+        let mut retry = Retry::new(Side::Stead, &self.environment.status);
+        let verify = self.feed.require_events(S::event_names(&self.config)?, Some(&mut retry));
+        stop.run_until_cancelled(verify).await.transpose()?;
         let mut retry = Retry::new(Side::System, &self.environment.status);
         while !stop.is_cancelled() {
             let Err(error) = self.connection(&mut retry, stop).await else { break };

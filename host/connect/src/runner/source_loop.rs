@@ -21,7 +21,7 @@ use crate::{
     dead_letters::Letter,
     error::{Error, ErrorKind, Result},
     format::Format,
-    mapping::RecordMapping,
+    mapping::{OnRejection, RecordMapping},
     retry::Retry,
     source::{Chunk, Record, Source},
     status::Side,
@@ -74,20 +74,51 @@ impl<S: Source> SourceConnector<S> {
         environment: &Environment,
     ) -> Result<Self> {
         let (config, mapping) = file.tables::<S::Config, RecordMapping>()?;
-        if S::format(&config) == Format::Bytes && mapping.has_fields() {
+        if S::format(&config) == Format::Bytes && !mapping.field_names().is_empty() {
             return Err(file
                 .invalid("[to.stead] uses a field, and the format `bytes` has none")
                 .hint("use attributes, such as {@key} or {@header.NAME}"));
+        }
+        if let Some(conflict) = mapping.conflict(S::HAS_KEYS, S::OPERATIONS) {
+            return Err(file.invalid(format!("[to.stead]: {conflict}")));
+        }
+        let needs_topic =
+            mapping.entity_type().is_some() && mapping.on_rejection == OnRejection::DeadLetter;
+        if needs_topic && file.settings.dead_letter_topic.is_none() {
+            return Err(file
+                .invalid("a source for a `type` needs `dead-letter-topic`: a record that an entity rejects can't be sent again")
+                .hint("run `stead deploy --topic unusable`, and put dead-letter-topic = \"unusable\" at the top of the file")
+                .hint("with on-rejection = \"skip\" in [to.stead], such records are only counted, and are lost"));
         }
         Ok(Self { system, config, mapping: Arc::new(mapping), environment: environment.clone() })
     }
 
     pub fn sender(&self) -> Sender {
-        Sender { environment: self.environment.clone(), mapping: Arc::clone(&self.mapping) }
+        Sender {
+            environment: self.environment.clone(),
+            mapping: Arc::clone(&self.mapping),
+            format: S::format(&self.config),
+            topic_separator: S::TOPIC_SEPARATOR,
+        }
     }
 
     pub async fn check_source(&self) -> Result<Vec<String>> {
-        self.limit(S::check(&self.config, &self.environment.context)).await
+        let findings = self.limit(S::check(&self.config, &self.environment.context)).await?;
+        self.require_fields().await.map(|()| findings)
+    }
+
+    /// Fails if a template uses a field that no record can have.
+    async fn require_fields(&self) -> Result<()> {
+        let known = self.limit(S::field_names(&self.config, &self.environment.context)).await?;
+        let Some(known) = known else { return Ok(()) };
+        match self.mapping.field_names().into_iter().find(|name| !known.iter().any(|it| it == name))
+        {
+            Some(name) => Err(Error::config(format!(
+                "[to.stead] uses {{{name}}}, which the records don't have"
+            ))
+            .hint(format!("their fields: {}", known.join(", ")))),
+            None => Ok(()),
+        }
     }
 
     /// Opens the source again after each error that isn't fatal.
@@ -120,7 +151,10 @@ impl<S: Source> SourceConnector<S> {
         retry: &mut Retry,
         stop: &CancellationToken,
     ) -> Result<()> {
-        let open = self.limit(S::open(&self.config, &self.environment.context));
+        let open = async {
+            self.require_fields().await?;
+            self.limit(S::open(&self.config, &self.environment.context)).await
+        };
         let Some(source) = stop.run_until_cancelled(open).await else { return Ok(()) };
         let mut source = source?;
         tracing::info!("reading from {}", self.system);

@@ -70,7 +70,7 @@ async fn unusable_records_are_dead_letters_once() {
     let mapping =
         format!("{TO_RECORDER}; command = '{{command}}'; fields = {{ serial = '{{serial}}' }}");
 
-    let error = fixture.instance(&mapping).fatal_error().await;
+    let error = fixture.instance(&format!("{mapping}; on-rejection = 'skip'")).fatal_error().await;
     assert!(error.message.starts_with("can't use the record 1 of memory"), "{error}");
     assert_eq!(fixture.server.lock().committed, 0);
 
@@ -100,18 +100,22 @@ async fn unusable_records_are_dead_letters_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rejection_stops_the_source_unless_it_is_skipped() {
+async fn rejection_is_skipped_or_its_letter_names_the_template() {
     let fixture = Fixture::new("rejected").await;
     recorder::deploy(&fixture.node, json!({})).await;
-    fixture.produce([json!({"id": 1}), json!({"id": 1})]);
-    let mapping = format!("{TO_RECORDER}; command = 'record-new'; fields = {{ serial = 'a' }}");
-    for _ in 0..2 {
-        let error = fixture.instance(&mapping).fatal_error().await;
-        assert!(error.message.contains("record 1 of memory: rejected (repeated)"), "{error}");
-    }
+    fixture.produce([json!({"id": 1, "s": "a"}), json!({"id": 1})]);
+    let mapping = format!("{TO_RECORDER}; command = 'record'; fields = {{ serial = '{{s}}' }}");
     let instance = fixture.instance(&format!("{mapping}; on-rejection = 'skip'"));
     instance.run_during(fixture.all_committed()).await;
-    assert_eq!((instance.status().rejections, instance.status().duplicates), (1, 1));
+    assert_eq!((instance.status().rejections, instance.status().dead_letters), (1, 0));
+
+    fixture.produce([json!({"id": 2})]);
+    fixture
+        .instance(&format!("dead-letter-topic = 'bad'; {mapping}"))
+        .run_during(fixture.all_committed())
+        .await;
+    let letters = Value::from(fixture.dead_letters().await).to_string();
+    assert!(letters.contains("(the record has no value for {s})"), "{letters}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -148,7 +152,8 @@ async fn check_names_what_stead_would_refuse_and_records_nothing() {
     let manifest = json!({"type": "guarded", "authentication": issuer});
     fixture.node.deploy_bytes(stead_model::topic::COMPONENT, &manifest).await;
     let events = fixture.node.status().await.events;
-    let record = format!("{TO_RECORDER}; command = 'record'");
+    let to_recorder = format!("dead-letter-topic = 'bad'; {TO_RECORDER}");
+    let record = format!("{to_recorder}; command = 'record'");
     for (file, exit_code, words) in [
         (TO_TOPIC.replace("'t'", "'none'"), ExitCode::NotFound, "none"),
         (TO_TOPIC.replace("'t'", "'guarded'"), ExitCode::Unauthorized, "token"),
@@ -157,16 +162,26 @@ async fn check_names_what_stead_would_refuse_and_records_nothing() {
             ExitCode::NotFound,
             "`dead-letter-topic`",
         ),
-        (format!("{TO_RECORDER}; command = 'recrod'"), ExitCode::NotFound, "recrod"),
-        (format!("{TO_RECORDER}; command = 'totals'"), ExitCode::Failed, "totals"),
+        (format!("{to_recorder}; command = 'recrod'"), ExitCode::NotFound, "recrod"),
+        (format!("{to_recorder}; command = 'totals'"), ExitCode::Failed, "totals"),
         (
-            format!("{TO_RECORDER}; commands = {{ insert = 'recrod' }}"),
+            format!("{to_recorder}; commands = {{ insert = 'recrod' }}"),
             ExitCode::NotFound,
             "recrod",
         ),
         (record.clone(), ExitCode::Usage, "the field `id`, which record doesn't take"),
         (format!("{record}; fields = {{ cereal = 1 }}"), ExitCode::Usage, "no field `cereal`"),
         (format!("{record}; fields = {{}}"), ExitCode::Usage, "needs the field `serial`"),
+        (
+            format!("{to_recorder}; commands.insert = {{ name = 'record', fields = {{}} }}"),
+            ExitCode::Usage,
+            "needs the field",
+        ),
+        (
+            format!("{to_recorder}; command = 'close'; fields = {{ purge = '${{p}}' }}"),
+            ExitCode::Usage,
+            "`purge` is a string",
+        ),
     ] {
         let error = fixture.instance(&file).connector.check_stead().await.expect_err(&file);
         assert!(
@@ -174,9 +189,12 @@ async fn check_names_what_stead_would_refuse_and_records_nothing() {
             "{error:?}"
         );
     }
-    let variable = format!("{TO_RECORDER}; command = '{{c}}'");
+    let variable = format!("{to_recorder}; command = '{{c}}'");
     for file in [TO_TOPIC.into(), variable, format!("{record}; fields = {{ serial = '{{s}}' }}")] {
         fixture.instance(&file).connector.check_stead().await.expect(&file);
     }
+    let constant = format!("{record}; fields = {{ serial = 'a' }}").replace("{id}", "id");
+    let findings = fixture.instance(&constant).connector.check_stead().await.expect("findings");
+    assert!(findings.concat().contains("warning: all records go to recorder/id"), "{findings:?}");
     assert_eq!(fixture.node.status().await.events, events);
 }
