@@ -72,6 +72,7 @@ def cursor_is_right_after_aborted_and_open_transactions(kafka: KafkaDriver, stea
 def sink_writes_compressed_cloud_events_with_its_own_key(kafka: KafkaDriver, stead: Stead) -> None:
     flow = Flow(kafka, stead, Direction.SINK, "wrapped")
     flow.send(10)
+    require_check(flow.connector('key = "{absent}"'), USAGE, "10 of 10 events don't fit `key`")
     more = 'format = "cloudevents"\nkey = "{@event}-{serial}"'
     with flow.connector(more, {"compression.type": "zstd"}) as connector:
         connector.start()

@@ -76,6 +76,12 @@ def readers_get_exact_values_and_the_rest_are_dead_letters(stead: Stead) -> None
         [to.parquet.columns]
         {COLUMNS}
     """
+    for columns, succeeds, words in [
+        ('cuont = "integer"', True, 'the column "cuont" stays empty'),
+        ('key = "date"', False, 'the column "key" needs a date'),
+    ]:
+        status, output = stead.connector_from("sink-mistaken", toml + columns).check()
+        require((status == 0) == succeeds and words in output, f"--check has exited with {status}: {output}")
     with stead.connector_from("sink-typed", toml) as connector:
         connector.start()
         connector.wait_until("the unfit values are dead letters", lambda: stead.count(refused) == len(UNFIT))

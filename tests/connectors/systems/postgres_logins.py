@@ -76,7 +76,7 @@ def least_privileges_suffice(server: PostgresServer, stead: Stead) -> None:
     )
     keys: dict[str, object] = {"url": server.url("reader"), "state-schema": "reader", "publication": "even"}
     steps = {
-        "replication": "alter role reader replication",
+        'alter role "reader" replication': "alter role reader replication",
         'create schema "reader"': "create schema reader authorization reader",
         'create publication "even"': "create publication even for table granted (serial, key) where (serial % 2 = 0)",
     }

@@ -112,7 +112,13 @@ def mistakes_in_the_sql_are_named(server: PostgresServer, stead: Stead) -> None:
     for statement, message in mistakes.items():
         require_check(sink(server, stead, stream, f"-- on: mistaken/published\n{statement}"), False, message)
     stead.publish(stream, numbered(0, 1))
+    require_check(sink(server, stead, stream, "-- on: mistaken/published\nselect :txet"), True, "uses :txet")
     with sink(server, stead, stream, "-- on: mistaken/publishd\nselect 1") as connector:
+        require_check(connector, False, "publishd")
+        connector.start()
+        require_exit(connector, "publishd")
+    with sink(server, stead, stream, "-- on: mistaken/@deleted\nselect 1") as connector:
+        connector.file.write_text(connector.file.read_text().replace("[from.stead]", "[from.stead]\ndeletions = true"))
         connector.start()
         wait_for_log(connector, 'no header for "mistaken/published"')
 

@@ -232,22 +232,35 @@ def unchanged_large_value_and_truncate_are_never_silent(server: PostgresServer, 
         require_dead_letters(stead, connector, "toastedrefused", reasons)
 
 
-def partitions_changed_keys_and_new_columns_arrive(server: PostgresServer, stead: Stead) -> None:
+def partitions_and_changed_keys_arrive(server: PostgresServer, stead: Stead) -> None:
     stream = new_table(server, stead, "parted", "(key text primary key) partition by list (key)")
     server.sql("create table parted_ab partition of parted for values in ('a', 'b')")
     server.sql("create table parted_rest partition of parted default; insert into parted values ('a')")
     with source(server, stead, stream) as connector:
         connector.file.write_text(
             connector.file.read_text().replace(
-                'key = "{key}"', 'key = "{@key}"\nfields = { key = "{key}", did = "{@operation}", n = "{n}" }'
+                'key = "{key}"', 'key = "{@key}"\nfields = { key = "{key}", did = "{@operation}" }'
             )
         )
         start_streaming(server, connector, stream)
         server.sql("update parted set key = 'b'; update parted set key = 'c'")
-        server.sql("alter table parted add n int; update parted set n = 1")
+        server.sql("update parted set key = key")
         expected: list[Record] = [{"key": key, "did": did} for key in "ab" for did in ("insert", "delete")]
-        expected += [{"key": "c", "did": "insert"}, {"key": "c", "did": "update", "n": 1}]
+        expected += [{"key": "c", "did": "insert"}, {"key": "c", "did": "update"}]
         require_records(stead, connector, stream, expected)
+
+
+def template_needs_its_column_and_new_columns_arrive(server: PostgresServer, stead: Stead) -> None:
+    stream = new_table(server, stead, "widened", "(id text primary key)")
+    server.sql("insert into widened values ('a')")
+    with source(server, stead, stream) as connector:
+        require_check(connector, False, "uses {key}")
+        connector.start()
+        require_exit(connector, "uses {key}")
+        server.sql("alter table widened rename id to key")
+        start_streaming(server, connector, stream)
+        server.sql("alter table widened add n int; update widened set n = 1")
+        require_records(stead, connector, stream, [{"key": "a"}, {"key": "a", "n": 1}])
 
 
 def table_without_identity_stays_writable(server: PostgresServer, stead: Stead) -> None:
@@ -316,7 +329,8 @@ CHECKS = [
     transaction_that_commits_late_is_not_skipped,
     copy_and_stream_have_the_same_exact_values,
     unchanged_large_value_and_truncate_are_never_silent,
-    partitions_changed_keys_and_new_columns_arrive,
+    partitions_and_changed_keys_arrive,
+    template_needs_its_column_and_new_columns_arrive,
     table_without_identity_stays_writable,
     lost_slot_or_publication_ends_the_connector,
     idle_source_frees_the_wal_and_lets_the_server_stop,

@@ -58,6 +58,21 @@ impl Sink for KafkaSink {
         findings
     }
 
+    fn check_events(config: &SinkConfig, sample: &[Event]) -> Result<Vec<String>> {
+        let describe = |event: &Event| {
+            let reason = to_record(event, config.key.as_ref(), config.format).err()?;
+            Some(format!("{}: {reason}", event.id))
+        };
+        let unusable: Vec<_> = sample.iter().filter_map(describe).collect();
+        let Some(first) = unusable.first() else { return Ok(Vec::new()) };
+        let (count, total) = (unusable.len(), sample.len());
+        let finding = format!("{count} of {total} events don't fit `key` or `format`; {first}");
+        if count == total {
+            return Err(Error::config(finding));
+        }
+        Ok(vec![format!("warning: {finding}")])
+    }
+
     async fn stored_cursor(config: &SinkConfig, context: &Context) -> Result<Option<String>> {
         let mut destination = connect(config, context, Ok).await?;
         let cursor = destination.call(|destination| destination.stored_cursor()).await;
@@ -78,7 +93,8 @@ impl Sink for KafkaSink {
     async fn write(&mut self, page: &Page, dead_letters: &DeadLetters) -> Result<Written> {
         let mut records = Vec::with_capacity(page.events.len());
         for event in &page.events {
-            match self.to_record(event) {
+            let record = to_record(event, self.key.as_ref(), self.format);
+            match record.and_then(|record| self.require_size(record)) {
                 Ok(record) => records.push(record),
                 Err(reason) => dead_letters.refuse(event, reason).await?,
             }
@@ -100,17 +116,7 @@ impl Sink for KafkaSink {
 }
 
 impl KafkaSink {
-    fn to_record(&self, event: &Event) -> Result<OutputRecord, Unusable> {
-        let key = match &self.key {
-            Some(template) => event.render(template, verbatim)?,
-            None => event.address.id.to_string(),
-        };
-        let headers = [
-            ("content-type", self.format.content_type().to_owned()),
-            ("stead-event-id", event.id.clone()),
-            ("stead-event-name", event.name.clone()),
-        ];
-        let record = OutputRecord { key, value: event.payload(self.format)?, headers };
+    fn require_size(&self, record: OutputRecord) -> Result<OutputRecord, Unusable> {
         let (bytes, limit) = (record.batch_bytes(), self.batch_bytes_max);
         if bytes > limit {
             return Err(Unusable(format!(
@@ -119,6 +125,23 @@ impl KafkaSink {
         }
         Ok(record)
     }
+}
+
+fn to_record(
+    event: &Event,
+    key: Option<&EventTemplate>,
+    format: Format,
+) -> Result<OutputRecord, Unusable> {
+    let key = match key {
+        Some(template) => event.render(template, verbatim)?,
+        None => event.address.id.to_string(),
+    };
+    let headers = [
+        ("content-type", format.content_type().to_owned()),
+        ("stead-event-id", event.id.clone()),
+        ("stead-event-name", event.name.clone()),
+    ];
+    Ok(OutputRecord { key, value: event.payload(format)?, headers })
 }
 
 /// Starts a thread with what `open` makes of the destination.

@@ -47,6 +47,7 @@ pub struct KafkaSource(ClientThread<GroupMember>);
 impl Source for KafkaSource {
     type Config = SourceConfig;
     type Checkpoint = Checkpoint;
+    const OPERATIONS: &'static [&'static str] = &["upsert", "delete"];
 
     fn format(config: &SourceConfig) -> Format {
         config.format

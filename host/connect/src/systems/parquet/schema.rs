@@ -63,6 +63,15 @@ impl Schema {
         self.0.iter().map(|column| (column.name.clone(), column.column_type.to_string()))
     }
 
+    /// The name and the field of each column whose field no event has. Without events, there is none.
+    pub fn absent_fields(&self, events: &[Event]) -> impl Iterator<Item = (&str, &Path)> {
+        let documents: Vec<_> = events.iter().filter_map(|event| event.document().ok()).collect();
+        let is_absent = move |column: &&Column| {
+            !events.is_empty() && documents.iter().all(|one| one.get(&column.field).is_none())
+        };
+        self.0.iter().filter(is_absent).map(|column| (column.name.as_str(), &column.field))
+    }
+
     /// The schema of a file. All columns are optional.
     pub fn parquet_type(&self) -> Result<Type, ParquetError> {
         let columns = EVENT_COLUMNS

@@ -17,6 +17,7 @@ use crate::{
     context::Context,
     dead_letters::{DeadLetters, Letter},
     error::{Error, Result},
+    event::Event,
     sink::{Page, Sink, Written},
 };
 
@@ -54,6 +55,25 @@ impl Sink for ParquetSink {
             None => format!("{name} has no commit yet"),
         };
         Ok([state].into_iter().chain(storage.location.warnings()).collect())
+    }
+
+    fn check_events(config: &ParquetConfig, sample: &[Event]) -> Result<Vec<String>> {
+        let (schema, total) = (&config.columns, sample.len());
+        let describe = |event: &Event| Some(format!("{}: {}", event.id, schema.row(event).err()?));
+        let unusable: Vec<_> = sample.iter().filter_map(describe).collect();
+        let mut findings = Vec::new();
+        if let Some(first) = unusable.first() {
+            let finding =
+                format!("{} of {total} events don't fit `columns`; {first}", unusable.len());
+            if unusable.len() == total {
+                return Err(Error::config(finding));
+            }
+            findings.push(format!("warning: {finding}"));
+        }
+        findings.extend(schema.absent_fields(sample).map(|(column, field)| {
+            format!("warning: the column {column:?} stays empty: none of {total} events has the field {field}")
+        }));
+        Ok(findings)
     }
 
     async fn stored_cursor(config: &ParquetConfig, _: &Context) -> Result<Option<String>> {

@@ -238,6 +238,27 @@ async fn check_creates_nothing() {
 }
 
 #[test]
+fn check_names_unfit_values_and_absent_fields() {
+    let sample = [(1, r#"{"amount": 5}"#), (2, r#"{"amount": 5.5, "note": null}"#)]
+        .map(|(n, body)| Event::example("order/7", n, "placed", body));
+    let check = |columns: &str, sample: &[Event]| {
+        let config = Fixture::new().config(&format!("columns = {{ {columns} }}")).unwrap();
+        ParquetSink::check_events(&config, sample).map(|findings| findings.join("\n"))
+    };
+    assert_eq!(check("amount = 'double', note = 'string'", &sample).unwrap(), "");
+    assert_eq!(check("amout = 'date'", &[]).unwrap(), "");
+    for (columns, expected) in [
+        ("amount = 'integer'", "warning: 1 of 2 events don't fit `columns`; order/7/2: the column"),
+        ("amout = 'integer'", "warning: the column \"amout\" stays empty: none of 2 events"),
+    ] {
+        let findings = check(columns, &sample).unwrap();
+        assert!(findings.starts_with(expected), "{findings}");
+    }
+    let error = check("amount = 'date'", &sample).unwrap_err();
+    assert!(error.message.contains("order/7/1: the column \"amount\" needs a date"), "{error}");
+}
+
+#[test]
 fn invalid_settings_are_explained() {
     for (settings, expected) in [
         ("columns.Time = 'timestamp'", "OTHER_NAME = { type = \"timestamp\", field = \"Time\" }"),

@@ -2,6 +2,7 @@
 
 mod argument;
 mod cursor_table;
+mod sample;
 mod script;
 mod sql_text;
 mod statements;
@@ -78,11 +79,11 @@ impl Sink for PostgresSink {
     type Config = Config;
 
     async fn check(config: &Config, context: &Context) -> Result<Vec<String>> {
-        let Script { setup, sections } = config.script()?;
+        let script = config.script()?;
+        let events = script.event_names();
+        let Script { setup, sections } = script;
         let (database, row) = config.connect(context).await?;
         let mut findings = vec![format!("{} accepts the login", database.server)];
-        let events = sections.iter().flat_map(|section| &section.events);
-        let events: Vec<_> = events.map(|(of, name)| format!("{of}/{name}")).collect();
         begin(&database).await?;
         row.create_table(&database).await?;
         if row.read(&database).await?.is_none() {
@@ -91,8 +92,16 @@ impl Sink for PostgresSink {
         }
         Statements::prepare(&database, sections).await?;
         database.run("rollback").await?;
-        findings.push(format!("the statements for {} are valid", events.join(", ")));
+        findings.push(format!("the server accepts the statements for {}", events.join(", ")));
         Ok(findings)
+    }
+
+    fn event_names(config: &Config) -> Result<Vec<String>> {
+        Ok(config.script()?.event_names())
+    }
+
+    fn check_events(config: &Config, sample: &[Event]) -> Result<Vec<String>> {
+        Ok(sample::findings(&config.script()?, sample))
     }
 
     async fn stored_cursor(config: &Config, context: &Context) -> Result<Option<String>> {
@@ -134,7 +143,7 @@ impl Sink for PostgresSink {
 }
 
 impl PostgresSink {
-    /// An event without a statement is skipped, as in a view. The cause may be a mistyped header.
+    /// An event without a statement is skipped, as in a view.
     fn log_unhandled(&mut self, events: &[Event]) {
         for event in events.iter().filter(|event| !self.statements.handles(event)) {
             let kind = format!("{}/{}", event.address.entity_type, event.name);

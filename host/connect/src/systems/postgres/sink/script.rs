@@ -1,6 +1,7 @@
 //! The SQL file of a sink: statements that create tables, and statements for events.
 
 use super::sql_text::{Token, next_token};
+use crate::event::Event;
 
 /// The first words of statements for events. Others could end the transaction that has the cursor.
 const EVENT_VERBS: [&str; 7] = ["insert", "update", "delete", "merge", "with", "select", "call"];
@@ -22,6 +23,12 @@ pub struct Section {
     /// The types and names of the events.
     pub events: Vec<(String, String)>,
     pub statements: Vec<Statement>,
+}
+
+/// Whether a header lists the event.
+pub fn lists(header: &[(String, String)], event: &Event) -> bool {
+    let entity_type = event.address.entity_type.as_str();
+    header.iter().any(|(of, name)| of == entity_type && *name == event.name)
 }
 
 /// A statement, with `$1`, `$2`, … in place of its parameters.
@@ -64,6 +71,12 @@ impl Script {
             Ok(()) => Ok(parser.script),
             Err(reason) => Err(ScriptError { line: parser.line, reason }),
         }
+    }
+
+    /// The events of all headers, as `TYPE/NAME`.
+    pub fn event_names(&self) -> Vec<String> {
+        let events = self.sections.iter().flat_map(|section| &section.events);
+        events.map(|(of, name)| format!("{of}/{name}")).collect()
     }
 }
 

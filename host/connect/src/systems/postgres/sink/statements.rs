@@ -5,7 +5,7 @@ use tokio_postgres::error::DbError;
 
 use super::{
     argument::Argument,
-    script::{Parameter, Section, Statement},
+    script::{self, Parameter, Section, Statement},
 };
 use crate::{
     error::{Error, ErrorKind, Result},
@@ -112,8 +112,7 @@ impl Statements {
 
 impl Prepared {
     fn handles(&self, event: &Event) -> bool {
-        let entity_type = event.address.entity_type.as_str();
-        self.events.iter().any(|(of, name)| of == entity_type && *name == event.name)
+        script::lists(&self.events, event)
     }
 }
 

@@ -52,6 +52,7 @@ enum Stage {
 impl Source for PostgresSource {
     type Config = Config;
     type Checkpoint = Checkpoint;
+    const OPERATIONS: &'static [&'static str] = &["insert", "update", "delete", "truncate"];
 
     async fn check(config: &Config, context: &Context) -> Result<Vec<String>> {
         let (database, subject) = connect(config, context).await?;
@@ -75,6 +76,11 @@ impl Source for PostgresSource {
         ];
         findings.extend(describe_table(&subject));
         Ok(findings)
+    }
+
+    async fn field_names(config: &Config, context: &Context) -> Result<Option<Vec<String>>> {
+        let (database, subject) = connect(config, context).await?;
+        subject.payload_columns(&database).await.map(Some)
     }
 
     async fn open(config: &Config, context: &Context) -> Result<Self> {

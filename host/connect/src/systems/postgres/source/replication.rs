@@ -14,6 +14,7 @@ use postgres_protocol::{
         frontend,
     },
 };
+use stead_terminal::ExitCode;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     time::Instant,
@@ -25,7 +26,7 @@ use tokio_postgres::{
 };
 
 use crate::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     systems::postgres::server::{Server, Socket},
 };
 
@@ -73,7 +74,14 @@ impl Replication {
         let socket = server.in_time(negotiate_tls(server, server.socket().await?)).await??;
         let mut connection =
             Self { server: server.clone(), socket, input: BytesMut::new(), bytes_to_skip: 0 };
-        server.in_time(connection.log_in()).await??;
+        server.in_time(connection.log_in()).await?.map_err(|error| match error.kind {
+            // The same login has opened a connection for SQL.
+            ErrorKind::Fatal(ExitCode::Unauthorized) => {
+                let user = escape_identifier(server.login.get_user().unwrap_or_default());
+                error.hint(format!("an administrator can run `alter role {user} replication`"))
+            }
+            _ => error,
+        })?;
         Ok(connection)
     }
 

@@ -74,6 +74,17 @@ impl Subject {
         self.find_publication(database).await?.ok_or_else(|| self.missing_publication())
     }
 
+    /// The columns that are both selected and published.
+    pub async fn payload_columns(&self, database: &Database) -> Result<Vec<String>> {
+        let published = self.find_publication(database).await?.and_then(|found| found.columns);
+        let mut columns = self.table.columns.clone();
+        columns.retain(|name| {
+            self.selection.has_column(name)
+                && published.as_ref().is_none_or(|all| all.contains(name))
+        });
+        Ok(columns)
+    }
+
     async fn find_publication(&self, database: &Database) -> Result<Option<Publication>> {
         Publication::find(database, &self.publication, &self.table, &self.selection.operations)
             .await
