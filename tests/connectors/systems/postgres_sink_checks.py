@@ -118,7 +118,10 @@ def mistakes_in_the_sql_are_named(server: PostgresServer, stead: Stead) -> None:
         connector.start()
         require_exit(connector, "publishd")
     with sink(server, stead, stream, "-- on: mistaken/@deleted\nselect 1") as connector:
-        connector.file.write_text(connector.file.read_text().replace("[from.stead]", "[from.stead]\ndeletions = true"))
+        require_check(connector, False, "set `deletions = true`")
+        admin = f"http://127.0.0.1:{stead.running().admin}"
+        private = f'admin-url = "{admin}"\n[from.stead]\nprivate = true\ndeletions = true'
+        connector.file.write_text(connector.file.read_text().replace("[from.stead]", private))
         connector.start()
         wait_for_log(connector, 'no header for "mistaken/published"')
 

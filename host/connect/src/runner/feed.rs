@@ -96,10 +96,17 @@ impl Feed {
         names: Vec<String>,
         retry: Option<&mut Retry>,
     ) -> Result<()> {
-        if names.is_empty() {
+        let suffix = format!("/{}", stead_model::Event::DELETED);
+        let (deletions, events): (Vec<_>, Vec<_>) =
+            names.into_iter().partition(|name| name.ends_with(&suffix));
+        let selection = FeedSelection { events, ..self.mapping.selection(1) };
+        if let Some(name) = deletions.first().filter(|_| !selection.deletions) {
+            let error = Error::config(format!("the sink handles {name:?}, but gets no deletions"));
+            return Err(error.hint("set `deletions = true` in [from.stead]"));
+        }
+        if selection.events.is_empty() {
             return Ok(());
         }
-        let selection = FeedSelection { events: names, ..self.mapping.selection(1) };
         self.read(CURSOR_NOW, &selection, Duration::ZERO, retry).await.map(drop)
     }
 
