@@ -13,7 +13,7 @@ use std::{
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable};
 use stead_model::{EffectId, EntityType, EntryId, FeedPosition, LogIndex, Term};
 
-use super::{FeedFilter, StoreError, feed, outcomes, tables, transaction::ApplyTransaction};
+use super::{FeedFilter, StoreError, outcomes, slots, tables, transaction::ApplyTransaction};
 use crate::format::{Kind, seal, store::EventRow, unseal};
 
 /// The last event that a snapshot has dropped.
@@ -102,7 +102,7 @@ impl ApplyTransaction<'_> {
     ) -> Result<FeedPosition, StoreError> {
         let missing = || corrupted(format!("the outcome of an event in entry {index} is missing"));
         let sealed = self.outcomes.get(index)?.ok_or_else(missing)?;
-        let slots = feed::slots(index, outcomes::decode(index, sealed.value())?);
+        let slots = slots::of_entry(index, outcomes::decode(index, sealed.value())?);
         let found = slots.filter(|(ordinal, slot)| {
             !slot.is_deletion && sequences.get(ordinal) == Some(&slot.sequence.get())
         });

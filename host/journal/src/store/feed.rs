@@ -1,18 +1,16 @@
 //! The feed: the partition's committed events in the order of the log, over all entities.
 //! [`FeedPosition::pass_outcome`] gives them their positions.
 
-use std::collections::{BTreeSet, HashMap, hash_map::Entry};
+use std::collections::{HashMap, hash_map::Entry};
 
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTableMetadata as _};
 use stead_model::{
-    Address, EntityType, EntryId, Event, FeedPosition, FeedSlot, LogIndex, SequenceNumber, Term,
-    TimestampMs, TypeVersion,
+    Address, EntryId, Event, FeedPosition, TimestampMs, TypeVersion,
 };
 
 use super::{
-    StoreError, StoredEvent, decode_state, drops, entities, events, last_applied, outcomes, tables,
+    FeedFilter, StoreError, StoredEvent, decode_state, drops, entities, events, last_applied, outcomes, slots, tables,
 };
-use crate::format::store::{DeletionMark, OutcomeRow, OutcomesRow};
 
 /// How much of a feed is read at once. At least one event is returned if there is one in the searched entries.
 #[derive(Debug, Clone, Copy)]
@@ -30,19 +28,6 @@ impl FeedLimits {
     #[must_use]
     pub fn new(events: usize, bytes: usize) -> Self {
         Self { events, bytes, entries: 10_000 }
-    }
-}
-
-/// Selects events of a feed.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct FeedFilter {
-    /// The types of the entities. All, if it is empty.
-    pub types: BTreeSet<EntityType>,
-}
-
-impl FeedFilter {
-    pub(crate) fn accepts(&self, entity_type: &str) -> bool {
-        self.types.is_empty() || self.types.iter().any(|selected| selected.as_str() == entity_type)
     }
 }
 
@@ -148,9 +133,9 @@ fn read_page(
         let (index, sealed) = row?;
         let index = index.value();
         let row = outcomes::decode(index, sealed.value())?;
-        let mut position = start(row.term, index);
-        for (outcome, mark) in with_marks(row.outcomes, &row.marks.0) {
-            let slots = pass(&mut position, &outcome, mark);
+        let mut position = slots::start(row.term, index);
+        for (outcome, mark) in slots::with_marks(row.outcomes, &row.marks.0) {
+            let slots = slots::pass(&mut position, &outcome, mark);
             let mut slots = slots.filter(|slot| slot.position > after).peekable();
             if !filter.accepts(outcome.address.entity_type) || slots.peek().is_none() {
                 continue;
@@ -189,47 +174,13 @@ fn read_page(
     Ok(FeedPage { is_last, ..builder.page })
 }
 
-/// The slots of a log entry, each with the ordinal of its entity.
-pub(super) fn slots(
-    index: u64,
-    row: OutcomesRow<'_>,
-) -> impl Iterator<Item = (u64, FeedSlot)> + use<> {
-    let (mut position, mut slots) = (start(row.term, index), Vec::new());
-    for (outcome, mark) in with_marks(row.outcomes, &row.marks.0) {
-        slots.extend(pass(&mut position, &outcome, mark).map(|slot| (outcome.ordinal, slot)));
-    }
-    slots.into_iter()
-}
-
-/// The position before the events of an entry.
-fn start(term: u64, index: u64) -> FeedPosition {
-    FeedPosition { entry: EntryId { term: Term(term), index: LogIndex(index) }, number: 0 }
-}
-
-/// The outcomes of a row, each with its deletion mark.
-fn with_marks<'a>(
-    outcomes: Vec<OutcomeRow<'a>>,
-    marks: &[DeletionMark],
-) -> impl Iterator<Item = (OutcomeRow<'a>, Option<DeletionMark>)> {
-    let mut marks = marks.iter().copied().peekable();
-    (0..).zip(outcomes).map(move |(nth, row)| (row, marks.next_if(|mark| mark.outcome == nth)))
-}
-
-fn pass(
-    position: &mut FeedPosition,
-    outcome: &OutcomeRow<'_>,
-    mark: Option<DeletionMark>,
-) -> impl Iterator<Item = FeedSlot> + use<> {
-    position.pass_outcome(SequenceNumber(outcome.first_sequence), outcome.events, mark.is_some())
-}
-
 /// The position after the last event.
 fn end(outcomes: &ReadOnlyTable<u64, &'static [u8]>) -> Result<FeedPosition, StoreError> {
     let Some(row) = outcomes.range(0..)?.next_back() else { return Ok(FeedPosition::default()) };
     let (index, sealed) = row?;
     let row = outcomes::decode(index.value(), sealed.value())?;
-    let start = start(row.term, index.value());
-    Ok(slots(index.value(), row).last().map_or(start, |(_, slot)| slot.position))
+    let start = slots::start(row.term, index.value());
+    Ok(slots::of_entry(index.value(), row).last().map_or(start, |(_, slot)| slot.position))
 }
 
 /// Whether the log has another entry at this index, or will have one.
