@@ -4,12 +4,11 @@
 use std::collections::{HashMap, hash_map::Entry};
 
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTableMetadata as _};
-use stead_model::{
-    Address, EntryId, Event, FeedPosition, TimestampMs, TypeVersion,
-};
+use stead_model::{Address, EntryId, Event, FeedPosition, TimestampMs, TypeVersion};
 
 use super::{
-    FeedFilter, StoreError, StoredEvent, decode_state, drops, entities, events, last_applied, outcomes, slots, tables,
+    FeedFilter, StoreError, StoredEvent, decode_state, drops, entities, events, last_applied,
+    outcomes, slots, tables,
 };
 
 /// How much of a feed is read at once. At least one event is returned if there is one in the searched entries.
